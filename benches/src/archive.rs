@@ -15,7 +15,9 @@ use wmall_devnet::{Devnet, UpOptions};
 use wmall_rbft::ChainId;
 
 use crate::ledger::{ACCOUNTS, Load, RECORD, chain_of, connect, genesis_of, load, validators};
-use crate::recovery::{LIMIT, prove_segments, segments, status, wait_until_archived, wipe_and_recover};
+use crate::recovery::{
+    LIMIT, prove_segments, segments, status, wait_until_archived, wipe_and_recover,
+};
 use crate::report::{Calls, Report};
 use crate::{RUNS, env_or, median};
 
@@ -31,7 +33,10 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         if first > 1 {
             break first;
         }
-        ensure!(started.elapsed() < LIMIT, "timed out waiting for the validator to prune a block");
+        ensure!(
+            started.elapsed() < LIMIT,
+            "timed out waiting for the validator to prune a block"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let client = connect(validators(devnet)[0].1).await?;
@@ -43,7 +48,10 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
     }
     let blocks = Calls::of(took, begun.elapsed());
     let store = devnet.connect().await?;
-    let file = store.put(&mut &[7u8; 64 << 10][..], &PutOptions::default()).await?.id;
+    let file = store
+        .put(&mut &[7u8; 64 << 10][..], &PutOptions::default())
+        .await?
+        .id;
     let (mut took, begun) = (Vec::new(), Instant::now());
     for _ in 0..READS {
         let started = Instant::now();
@@ -53,7 +61,11 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
     }
     let gets = Calls::of(took, begun.elapsed());
     store.close().await;
-    report.rate("sequential reads of archived blocks by height", &blocks, 0.0);
+    report.rate(
+        "sequential reads of archived blocks by height",
+        &blocks,
+        0.0,
+    );
     report.rate("sequential gets of a 64 KiB file", &gets, 0.0);
     Ok(())
 }
@@ -65,7 +77,11 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     let mut blocks = Vec::new();
     for name in segments(&store, chain).await? {
         let mut bytes = Vec::new();
-        store.get(&Source::File(name.file), None).await?.copy_to(&mut bytes, None).await?;
+        store
+            .get(&Source::File(name.file), None)
+            .await?
+            .copy_to(&mut bytes, None)
+            .await?;
         let mut reader = SegmentReader::open(std::io::Cursor::new(bytes), chain)?;
         while let Some(block) = reader.next_block()? {
             blocks.push(block);
@@ -73,18 +89,27 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     }
     store.close().await;
     let rate = |checks| {
-        let (count, took) = wmall_chain::execute_blocks(&genesis, &blocks, checks).map_err(|e| anyhow!(e))?;
+        let (count, took) =
+            wmall_chain::execute_blocks(&genesis, &blocks, checks).map_err(|e| anyhow!(e))?;
         anyhow::Ok(count as f64 / took.as_secs_f64())
     };
     let (alone, checked) = (rate(false)?, rate(true)?);
     let beside = format!("with signature verification: {checked:.0}/s");
-    report.plain("execution of archived records, one core", &format!("{alone:.0}/s"), &beside);
+    report.plain(
+        "execution of archived records, one core",
+        &format!("{alone:.0}/s"),
+        &beside,
+    );
     Ok(())
 }
 
 /// Returns the throughput of a new chain with the default segment and snapshot intervals, or with no archive.
 async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Result<f64> {
-    let mut options = UpOptions { validators: 4, detach: false, ..UpOptions::default() };
+    let mut options = UpOptions {
+        validators: 4,
+        detach: false,
+        ..UpOptions::default()
+    };
     // Same setting as in the `ledger` benchmark.
     options.settings.index_blocks = 0;
     if !is_archived {
@@ -106,14 +131,25 @@ pub(crate) async fn run(
 ) -> Result<()> {
     let chain = chain_of(devnet)?;
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
-    let work = Load { accounts: ACCOUNTS, count: transactions, bytes: RECORD };
-    let (stop, behind) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let work = Load {
+        accounts: ACCOUNTS,
+        count: transactions,
+        bytes: RECORD,
+    };
+    let (stop, behind) = (
+        Arc::new(AtomicBool::new(false)),
+        Arc::new(AtomicU64::new(0)),
+    );
     let watching = tokio::spawn({
         let (address, stop, behind) = (validators(devnet)[0].1, stop.clone(), behind.clone());
         async move {
             let client = connect(address).await?;
             while !stop.load(Ordering::Relaxed) {
-                let StatusView { height, persisted_height, .. } = client.status().await?;
+                let StatusView {
+                    height,
+                    persisted_height,
+                    ..
+                } = client.status().await?;
                 behind.fetch_max(height.saturating_sub(persisted_height), Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
@@ -124,12 +160,18 @@ pub(crate) async fn run(
     while begun.elapsed().as_secs() < env_or("WMALL_SECONDS", 1) {
         load(devnet, &chain, work).await?;
     }
-    let what = format!("maximum archive lag in blocks, over {} s", begun.elapsed().as_secs());
+    let what = format!(
+        "maximum archive lag in blocks, over {} s",
+        begun.elapsed().as_secs()
+    );
     stop.store(true, Ordering::Relaxed);
     watching.await??;
     let started = Instant::now();
     let end = wait_until_archived(devnet).await?;
-    let rest = format!("caught up {:.1} s after the load ended", started.elapsed().as_secs_f64());
+    let rest = format!(
+        "caught up {:.1} s after the load ended",
+        started.elapsed().as_secs_f64()
+    );
     report.plain(&what, &behind.load(Ordering::Relaxed).to_string(), &rest);
 
     read_archived(devnet, report).await?;
@@ -137,7 +179,11 @@ pub(crate) async fn run(
     execute_segments(devnet, &chain, report).await?;
     let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("archive holds {end} blocks and their latest snapshot");
-    report.plain("recovery time of a wiped validator", &format!("{seconds:.1} s"), &beside);
+    report.plain(
+        "recovery time of a wiped validator",
+        &format!("{seconds:.1} s"),
+        &beside,
+    );
 
     devnet.stop_all();
     let (mut archived, mut alone) = (Vec::new(), Vec::new());
@@ -146,7 +192,16 @@ pub(crate) async fn run(
         alone.push(rate(&folder.join("without"), binary, false, work).await?);
     }
     let (archived, alone) = (median(archived), median(alone));
-    let (figure, reference) = (format!("{archived:.0}/s"), format!("without an archive: {alone:.0}/s"));
-    report.share("signed records of 512 B, archived", figure, reference, archived / alone, 0.8);
+    let (figure, reference) = (
+        format!("{archived:.0}/s"),
+        format!("without an archive: {alone:.0}/s"),
+    );
+    report.share(
+        "signed records of 512 B, archived",
+        figure,
+        reference,
+        archived / alone,
+        0.8,
+    );
     Ok(())
 }

@@ -42,7 +42,11 @@ pub(crate) struct Backfill {
 }
 
 fn slots(status: &ClusterStatus, node: &str) -> u64 {
-    let disks = status.nodes.iter().filter(|n| n.name.as_str() == node).flat_map(|n| &n.disks);
+    let disks = status
+        .nodes
+        .iter()
+        .filter(|n| n.name.as_str() == node)
+        .flat_map(|n| &n.disks);
     disks.map(|d| d.slots).sum()
 }
 
@@ -73,7 +77,13 @@ pub(crate) async fn wait(
 
 /// Puts 400 files of 64 KiB.
 pub(crate) async fn put_small(store: &Client) -> Result<Vec<FileId>> {
-    let (options, mut files) = (PutOptions { ack: Ack::All, ..PutOptions::default() }, Vec::new());
+    let (options, mut files) = (
+        PutOptions {
+            ack: Ack::All,
+            ..PutOptions::default()
+        },
+        Vec::new(),
+    );
     for n in 0..400u64 {
         let mut content = vec![0u8; SMALL];
         content[..8].copy_from_slice(&n.to_le_bytes());
@@ -108,7 +118,9 @@ pub(crate) async fn gets(
                 if at >= until || over.load(Ordering::Relaxed) {
                     break;
                 }
-                let mut download = store.get(&Source::File(files[n % files.len()]), None).await?;
+                let mut download = store
+                    .get(&Source::File(files[n % files.len()]), None)
+                    .await?;
                 while download.next().await?.is_some() {}
                 times.push(at.elapsed());
             }
@@ -122,33 +134,58 @@ pub(crate) async fn gets(
     }
     times.sort_unstable();
     let at = |percent: usize| times[(times.len() - 1) * percent / 100];
-    anyhow::ensure!(times.len() >= ENOUGH, "{} gets are too few for a p99", times.len());
+    anyhow::ensure!(
+        times.len() >= ENOUGH,
+        "{} gets are too few for a p99",
+        times.len()
+    );
     let per_second = times.len() as f64 / begun.elapsed().as_secs_f64();
-    Ok(Calls { per_second, p50: at(50), p99: at(99) })
+    Ok(Calls {
+        per_second,
+        p50: at(50),
+        p99: at(99),
+    })
 }
 
 pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     let store = devnet.connect().await?;
-    let options = PutOptions { ack: Ack::All, ..PutOptions::default() };
+    let options = PutOptions {
+        ack: Ack::All,
+        ..PutOptions::default()
+    };
     for seed in 0..FILES {
-        store.put(&mut Generated::new(seed + 500, LAST), &options).await?;
+        store
+            .put(&mut Generated::new(seed + 500, LAST), &options)
+            .await?;
     }
-    store.put(&mut Generated::new(600, LAST / 3), &options).await?;
+    store
+        .put(&mut Generated::new(600, LAST / 3), &options)
+        .await?;
     let files = put_small(&store).await?;
     let status = wait(&store, "full redundancy", is_fully_redundant).await?;
-    let node = status.nodes.iter().find(|n| n.name.as_str() == "data-1").context("node data-1 is missing")?;
+    let node = status
+        .nodes
+        .iter()
+        .find(|n| n.name.as_str() == "data-1")
+        .context("node data-1 is missing")?;
     let bytes = node.disks.iter().map(|d| d.used_bytes).sum();
     devnet.kill("data-1")?;
     wait(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
     let begun = Instant::now();
-    wait(&store, "the backfill to finish", |s| slots(s, "data-1") == 0 && is_fully_redundant(s)).await?;
+    wait(&store, "the backfill to finish", |s| {
+        slots(s, "data-1") == 0 && is_fully_redundant(s)
+    })
+    .await?;
     let rate = bytes as f64 / begun.elapsed().as_secs_f64();
     // Measure read latency before a second node is killed, and during its backfill.
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
     let again = readers(devnet).await?;
     devnet.kill("data-2")?;
-    wait(&store, "the second backfill to start", |s| s.repair.moving > 0).await?;
+    wait(&store, "the second backfill to start", |s| {
+        s.repair.moving > 0
+    })
+    .await?;
     let ending = async {
         let end = wait(&store, "the second backfill to finish", |s| {
             slots(s, "data-2") == 0 && is_fully_redundant(s)
@@ -161,5 +198,10 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     let during = during?;
     ended?;
     store.close().await;
-    Ok(Backfill { bytes, rate, before, during })
+    Ok(Backfill {
+        bytes,
+        rate,
+        before,
+        during,
+    })
 }

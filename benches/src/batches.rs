@@ -29,10 +29,19 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
     let [reference, streams, tasks] =
         rates.map(|runs| [0, 1].map(|i| median(runs.iter().map(|run| run[i]).collect())));
     for (i, (verb, wanted)) in [("put", 1.5), ("get", 1.0)].into_iter().enumerate() {
-        for (how, rate) in [(format!("{verb}_many"), streams[i]), (format!("{CLIENTS} tasks"), tasks[i])] {
+        for (how, rate) in [
+            (format!("{verb}_many"), streams[i]),
+            (format!("{CLIENTS} tasks"), tasks[i]),
+        ] {
             let what = format!("{verb} of {FILES} files of 16 KiB, {how}");
             let against = format!("SeaweedFS, native HTTP: {:.0}/s", reference[i]);
-            report.share(&what, format!("{rate:.0}/s"), against, rate / reference[i], wanted);
+            report.share(
+                &what,
+                format!("{rate:.0}/s"),
+                against,
+                rate / reference[i],
+                wanted,
+            );
         }
     }
     Ok(())
@@ -40,16 +49,22 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
 
 async fn bucket(client: &Client, name: String) -> Result<BucketName> {
     let bucket = BucketName::new(name)?;
-    client.create_bucket(bucket.clone(), None, BucketRules::default()).await?;
+    client
+        .create_bucket(bucket.clone(), None, BucketRules::default())
+        .await?;
     Ok(bucket)
 }
 
 /// Returns the files per second of `put_many` and of `get_many`.
 async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
-    let names: Vec<ObjectName> =
-        (0..FILES).map(|n| ObjectName::new(format!("file-{n}"))).collect::<Result<_, _>>()?;
+    let names: Vec<ObjectName> = (0..FILES)
+        .map(|n| ObjectName::new(format!("file-{n}")))
+        .collect::<Result<_, _>>()?;
     let file = |name: &ObjectName| {
-        let options = PutOptions { object: Some((bucket.clone(), name.clone())), ..PutOptions::default() };
+        let options = PutOptions {
+            object: Some((bucket.clone(), name.clone())),
+            ..PutOptions::default()
+        };
         (options, small::content(&format!("{bucket}/{name}")))
     };
     let begun = Instant::now();
@@ -58,8 +73,8 @@ async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
         result?;
     }
     let (puts, begun) = (begun.elapsed(), Instant::now());
-    let mut downloads =
-        client.get_many(stream::iter(&names).map(|name| Source::Object(bucket.clone(), name.clone())));
+    let mut downloads = client
+        .get_many(stream::iter(&names).map(|name| Source::Object(bucket.clone(), name.clone())));
     while let Some(download) = downloads.next().await {
         small::read(download?).await?;
     }

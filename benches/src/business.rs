@@ -35,17 +35,30 @@ pub(crate) struct Net {
 
 impl Net {
     pub(crate) async fn up(directory: &Path, binary: &Path, protocol: u16) -> Result<Self> {
-        let mut options =
-            UpOptions { validators: 4, metadata: 1, data: 3, detach: false, ..UpOptions::default() };
+        let mut options = UpOptions {
+            validators: 4,
+            metadata: 1,
+            data: 3,
+            detach: false,
+            ..UpOptions::default()
+        };
         options.settings.segment_blocks = 0;
         options.settings.merchants = 1;
         options.settings.protocol = protocol;
         let devnet = Devnet::up(directory, binary, &options).await?;
-        let config =
-            ClientConfig::load(&devnet.layout().client())?.chain.context("the devnet has no chain")?;
+        let config = ClientConfig::load(&devnet.layout().client())?
+            .chain
+            .context("the devnet has no chain")?;
         let chain = ChainClient::new(&config, Duration::from_secs(120))?;
-        let keys = (0..ACCOUNTS).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?;
-        let net = Self { devnet, chain, keys, nonce: 0 };
+        let keys = (0..ACCOUNTS)
+            .map(|_| KeyFile::generate())
+            .collect::<Result<Vec<_>, _>>()?;
+        let net = Self {
+            devnet,
+            chain,
+            keys,
+            nonce: 0,
+        };
         for some in net.keys.chunks(assets::MAX_OUTPUTS) {
             net.as_shop(
                 assets::Act::Transfer {
@@ -64,25 +77,46 @@ impl Net {
     }
 
     pub(crate) async fn as_shop(&self, body: Body) -> Result<()> {
-        Ok(self.chain.planner(&self.key("merchant-1")?).run(body).await.map(drop)?)
+        Ok(self
+            .chain
+            .planner(&self.key("merchant-1")?)
+            .run(body)
+            .await
+            .map(drop)?)
     }
 
     async fn set(&self, name: &str, value: u64) -> Result<()> {
-        let keys = self.chain.genesis().validators.iter().map(|validator| validator.key).collect();
+        let keys = self
+            .chain
+            .genesis()
+            .validators
+            .iter()
+            .map(|validator| validator.key)
+            .collect();
         for (lane, act) in (14..).zip([
             council::Act::ModuleParameters(vec![(name.into(), value)]),
-            council::Act::Membership { keys, joining: Vec::new() },
+            council::Act::Membership {
+                keys,
+                joining: Vec::new(),
+            },
         ]) {
             let mut decision = self.chain.draft_in_lane(act.body(), lane).await?;
             self.key("operator")?.add_to(&mut decision);
-            ensure!(self.chain.send(&decision).await?.receipt.code == 0, "cannot set {name}");
+            ensure!(
+                self.chain.send(&decision).await?.receipt.code == 0,
+                "cannot set {name}"
+            );
         }
         tokio::time::sleep(Duration::from_secs(3)).await;
         Ok(())
     }
 
     /// Sends `rounds` transactions from each account, and returns their rate. `make` gets a payee and the nonce.
-    pub(crate) async fn send(&mut self, rounds: usize, make: impl Fn(AccountId, u64) -> Body) -> Result<f64> {
+    pub(crate) async fn send(
+        &mut self,
+        rounds: usize,
+        make: impl Fn(AccountId, u64) -> Body,
+    ) -> Result<f64> {
         let id = self.chain.genesis().id();
         let nonces = self.nonce..self.nonce + rounds as u64;
         self.nonce = nonces.end;
@@ -90,7 +124,9 @@ impl Net {
             Vec::from_iter(
                 own.iter()
                     .zip(own.iter().cycle().skip(1))
-                    .map(|(key, payee)| Bytes(signed(&id, key, nonce, make(payee.account(), nonce)))),
+                    .map(|(key, payee)| {
+                        Bytes(signed(&id, key, nonce, make(payee.account(), nonce)))
+                    }),
             )
         };
         let all = Vec::from_iter(
@@ -106,26 +142,48 @@ impl Net {
                 let last = calls.last().cloned().unwrap_or_default();
                 submit(&client, calls).await?;
                 for sent in last.iter().rev().step_by(20) {
-                    let code =
-                        client.wait(Transaction::read(&sent.0)?.1.into(), Stage::Ordered, 60_000).await?.code;
+                    let code = client
+                        .wait(Transaction::read(&sent.0)?.1.into(), Stage::Ordered, 60_000)
+                        .await?
+                        .code;
                     ensure!(code == Some(0), "a transaction has the result {code:?}");
                 }
                 Ok(())
             });
         }
-        writers.join_all().await.into_iter().collect::<Result<()>>()?;
+        writers
+            .join_all()
+            .await
+            .into_iter()
+            .collect::<Result<()>>()?;
         Ok((rounds * ACCOUNTS) as f64 / started.elapsed().as_secs_f64())
     }
 
     pub(crate) async fn transfers(&mut self) -> Result<f64> {
-        self.send(ROUNDS, |to, _| assets::Act::Transfer { asset: POINT, outputs: vec![(to, 1)] }.body()).await
+        self.send(ROUNDS, |to, _| {
+            assets::Act::Transfer {
+                asset: POINT,
+                outputs: vec![(to, 1)],
+            }
+            .body()
+        })
+        .await
     }
 
     /// Each of these adds a reference to the state, and so uses a unit of an allowance.
     async fn payments(&mut self) -> Result<f64> {
-        let note = |nonce: u64| payments::Note { memo: String::new(), reference: nonce.to_string() };
+        let note = |nonce: u64| payments::Note {
+            memo: String::new(),
+            reference: nonce.to_string(),
+        };
         self.send(ROUNDS, |to, nonce| {
-            payments::Act::Transfer { asset: POINT, to, units: 1, note: note(nonce) }.body()
+            payments::Act::Transfer {
+                asset: POINT,
+                to,
+                units: 1,
+                note: note(nonce),
+            }
+            .body()
         })
         .await
     }
@@ -134,7 +192,16 @@ impl Net {
     async fn due_seconds(&mut self, rounds: usize) -> Result<f64> {
         let to = KeyFile::generate()?.account();
         let at_ms = now_ms() + 3000 + 900 * rounds as u64;
-        self.send(rounds, |_, _| assets::Act::Schedule { asset: POINT, to, units: 1, at_ms }.body()).await?;
+        self.send(rounds, |_, _| {
+            assets::Act::Schedule {
+                asset: POINT,
+                to,
+                units: 1,
+                at_ms,
+            }
+            .body()
+        })
+        .await?;
         let client = self.chain.any().await?;
         while client
             .account(to.into(), None)
@@ -143,7 +210,10 @@ impl Net {
             .first()
             .is_none_or(|held| held.balance < (rounds * ACCOUNTS) as u64)
         {
-            ensure!(now_ms() < at_ms + 600_000, "the transfers were not paid in ten minutes");
+            ensure!(
+                now_ms() < at_ms + 600_000,
+                "the transfers were not paid in ten minutes"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok((now_ms() - at_ms) as f64 / 1e3)
@@ -154,10 +224,20 @@ impl Net {
         let merchant = self.key("merchant-1")?.account();
         self.set("mall.accept_s", ACCEPT_S).await?;
         self.as_shop(mall::Act::Open(terms()).body()).await?;
-        self.as_shop(mall::Act::List { merchant, products: vec![listing(0)] }.body()).await?;
+        self.as_shop(
+            mall::Act::List {
+                merchant,
+                products: vec![listing(0)],
+            }
+            .body(),
+        )
+        .await?;
         let purchase = mall::Purchase {
             merchant,
-            lines: vec![mall::Units { sku: "p0".into(), quantity: 1 }],
+            lines: vec![mall::Units {
+                sku: "p0".into(),
+                quantity: 1,
+            }],
             max_total: u64::MAX,
             min_return_days: 0,
             convert: Vec::new(),
@@ -170,20 +250,33 @@ impl Net {
         for _ in 0..ORDERS.div_ceil(9 * ACCOUNTS) {
             self.send(9, |_, _| place.clone()).await?;
         }
-        ensure!(started.elapsed().as_secs() < ACCEPT_S, "orders expired while others were placed");
+        ensure!(
+            started.elapsed().as_secs() < ACCEPT_S,
+            "orders expired while others were placed"
+        );
         let signal = |name: &str| {
             std::process::Command::new("kill")
                 .arg(name)
-                .args(validators(&self.devnet).iter().map(|(pid, _)| pid.to_string()))
+                .args(
+                    validators(&self.devnet)
+                        .iter()
+                        .map(|(pid, _)| pid.to_string()),
+                )
                 .status()
         };
         signal("-STOP")?;
         tokio::time::sleep(Duration::from_secs(ACCEPT_S)).await;
         signal("-CONT")?;
         // The validators reconnect first.
-        self.send(1, |to, _| assets::Act::Transfer { asset: POINT, outputs: vec![(to, 1)] }.body())
-            .await
-            .map(drop)
+        self.send(1, |to, _| {
+            assets::Act::Transfer {
+                asset: POINT,
+                outputs: vec![(to, 1)],
+            }
+            .body()
+        })
+        .await
+        .map(drop)
     }
 }
 
@@ -211,33 +304,82 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
     restricted.set("ledger.restricted", 1).await?;
     let mut runs = Vec::new();
     for _ in 0..5 {
-        runs.push([old.transfers().await?, open.transfers().await?, restricted.transfers().await?]);
+        runs.push([
+            old.transfers().await?,
+            open.transfers().await?,
+            restricted.transfers().await?,
+        ]);
     }
-    let [before, plain, sponsored] = [0, 1, 2].map(|at| median(runs.iter().map(|run| run[at]).collect()));
+    let [before, plain, sponsored] =
+        [0, 1, 2].map(|at| median(runs.iter().map(|run| run[at]).collect()));
     compare(report, "transfers", plain, "protocol 3", before, 0.95);
-    compare(report, "transfers under an allowance", sponsored, "unrestricted", plain, 0.85);
+    compare(
+        report,
+        "transfers under an allowance",
+        sponsored,
+        "unrestricted",
+        plain,
+        0.85,
+    );
     let mut runs = Vec::new();
     for _ in 0..crate::RUNS {
         runs.push([open.payments().await?, restricted.payments().await?]);
     }
     let [plain, sponsored] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
-    compare(report, "same, with a reference", sponsored, "unrestricted", plain, 0.85);
-    Ok([old, open, restricted].into_iter().try_for_each(|net| net.devnet.down())?)
+    compare(
+        report,
+        "same, with a reference",
+        sponsored,
+        "unrestricted",
+        plain,
+        0.85,
+    );
+    Ok([old, open, restricted]
+        .into_iter()
+        .try_for_each(|net| net.devnet.down())?)
 }
 
 pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
     let mut net = Net::up(directory, binary, 4).await?;
-    let few = median(vec![net.due_seconds(3).await?, net.due_seconds(3).await?, net.due_seconds(3).await?]);
+    let few = median(vec![
+        net.due_seconds(3).await?,
+        net.due_seconds(3).await?,
+        net.due_seconds(3).await?,
+    ]);
     let many = net.due_seconds(30).await?;
-    report.plain("48,000 due transfers", &format!("{many:.2} s"), &format!("4,800: {few:.2} s"));
-    report.at_most("time for ten times the due actions", many / few, 12.0, "times");
-    let quiet = median(vec![net.transfers().await?, net.transfers().await?, net.transfers().await?]);
+    report.plain(
+        "48,000 due transfers",
+        &format!("{many:.2} s"),
+        &format!("4,800: {few:.2} s"),
+    );
+    report.at_most(
+        "time for ten times the due actions",
+        many / few,
+        12.0,
+        "times",
+    );
+    let quiet = median(vec![
+        net.transfers().await?,
+        net.transfers().await?,
+        net.transfers().await?,
+    ]);
     net.expire_orders().await?;
-    let busy = median(vec![net.transfers().await?, net.transfers().await?, net.transfers().await?]);
+    let busy = median(vec![
+        net.transfers().await?,
+        net.transfers().await?,
+        net.transfers().await?,
+    ]);
     ensure!(
         net.chain.any().await?.backlog().await?.lag_ms > 0,
         "the orders had all expired before the transfers ended"
     );
-    compare(report, "transfers while 100,000 orders expire", busy, "before", quiet, 0.5);
+    compare(
+        report,
+        "transfers while 100,000 orders expire",
+        busy,
+        "before",
+        quiet,
+        0.5,
+    );
     Ok(net.devnet.down()?)
 }

@@ -14,7 +14,11 @@ pub(crate) struct Child {
 impl Child {
     pub(crate) fn start(args: &[&str], environment: &[(&str, &str)]) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(args).envs(environment.iter().copied()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command
+            .args(args)
+            .envs(environment.iter().copied())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
         let mut process = command.spawn()?;
         let lines = BufReader::new(process.stdout.take().context("no stdout")?).lines();
         Ok(Self { process, lines })
@@ -32,7 +36,12 @@ impl Child {
     /// Sends an empty line as a request, and returns the numbers in the response.
     pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
         writeln!(self.process.stdin.as_mut().context("no stdin")?)?;
-        Ok(serde_json::from_str(&self.lines.next().context("a child process of the benchmark exited")??)?)
+        Ok(serde_json::from_str(
+            &self
+                .lines
+                .next()
+                .context("a child process of the benchmark exited")??,
+        )?)
     }
 }
 

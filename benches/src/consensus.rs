@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use wmall_rbft::{
-    Batch, ChainId, Checker, Config, Digest, Durable, Epoch, Input, Message, Nonce, Output, PublicKey, Rbft,
-    Rules, Signature, Signer, Time, To, ValidatorSet, ValidatorSets, Zip215, verify,
+    Batch, ChainId, Checker, Config, Digest, Durable, Epoch, Input, Message, Nonce, Output,
+    PublicKey, Rbft, Rules, Signature, Signer, Time, To, ValidatorSet, ValidatorSets, Zip215,
+    verify,
 };
 use wmall_rbft_sim::Keys;
 
@@ -101,7 +102,11 @@ impl<'a> Net<'a> {
         let set = ValidatorSet::new(Epoch(0), keys.clone())?;
         let config = Config::default();
         let replica = |n: usize| {
-            let signer = if real { kind.signer(n) } else { Box::new(Unsigned) as Box<dyn Signer> };
+            let signer = if real {
+                kind.signer(n)
+            } else {
+                Box::new(Unsigned) as Box<dyn Signer>
+            };
             Rbft::new(CHAIN, config, (keys[n], signer), Durable::new(set.clone()))
         };
         let replicas = (0..size).map(replica).collect::<Result<_, _>>()?;
@@ -127,7 +132,14 @@ impl<'a> Net<'a> {
             stepping: Duration::ZERO,
         };
         for n in 0..size {
-            net.step(n, Input::Start { secret: Nonce(n as u64 + 1), change: None, batches: Vec::new() });
+            net.step(
+                n,
+                Input::Start {
+                    secret: Nonce(n as u64 + 1),
+                    change: None,
+                    batches: Vec::new(),
+                },
+            );
         }
         net.run()?;
         Ok(net)
@@ -151,14 +163,23 @@ impl<'a> Net<'a> {
                     }
                     Output::StoreBatch(digest, batch) => {
                         self.batches.insert(digest, batch);
-                        inputs.push_back(Input::BatchStored { digest, done: false });
+                        inputs.push_back(Input::BatchStored {
+                            digest,
+                            done: false,
+                        });
                     }
                     Output::Execute(block) => {
                         self.executed += 1;
-                        let (sequence, state) = (block.proposal.sequence, block.certificate.vote.digest);
+                        let (sequence, state) =
+                            (block.proposal.sequence, block.certificate.vote.digest);
                         let done = block.proposal.batches;
                         self.over[at].extend(&done);
-                        inputs.push_back(Input::Executed { sequence, state, change: None, done });
+                        inputs.push_back(Input::Executed {
+                            sequence,
+                            state,
+                            change: None,
+                            done,
+                        });
                         inputs.push_back(Input::Archived(sequence));
                     }
                     Output::DropBatch(digest) => {
@@ -177,21 +198,30 @@ impl<'a> Net<'a> {
         }
         let dead = self.dead;
         let receivers: Vec<usize> = match to {
-            To::All => (0..self.keys.len()).filter(|n| *n != from && Some(*n) != dead).collect(),
-            To::One(key) => {
-                self.keys.iter().position(|k| *k == key).filter(|n| Some(*n) != dead).into_iter().collect()
-            }
+            To::All => (0..self.keys.len())
+                .filter(|n| *n != from && Some(*n) != dead)
+                .collect(),
+            To::One(key) => self
+                .keys
+                .iter()
+                .position(|k| *k == key)
+                .filter(|n| Some(*n) != dead)
+                .into_iter()
+                .collect(),
         };
         self.messages += receivers.len() as u64;
         if self.counts_bytes {
             self.bytes += (message.encode().len() * receivers.len()) as u64;
         }
-        self.queue.extend(receivers.into_iter().map(|to| (from, to, message.clone())));
+        self.queue
+            .extend(receivers.into_iter().map(|to| (from, to, message.clone())));
     }
 
     /// Delivers the next message. Returns false if the queue was empty.
     fn deliver(&mut self) -> Result<bool> {
-        let Some((from, to, message)) = self.queue.pop_front() else { return Ok(false) };
+        let Some((from, to, message)) = self.queue.pop_front() else {
+            return Ok(false);
+        };
         let rules = Rules {
             chain: &CHAIN,
             sets: &self.sets,
@@ -247,7 +277,10 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
         net.batches.clear();
     }
     let over = net.over.iter().map(BTreeSet::len).max().unwrap_or(0);
-    ensure!(over <= 20 * net.config.max_batches, "{over} executed batches were not dropped");
+    ensure!(
+        over <= 20 * net.config.max_batches,
+        "{over} executed batches were not dropped"
+    );
     ensure!(
         net.executed >= number * 3 / at_once,
         "{number} batches led to only {} block executions",
@@ -267,10 +300,18 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
     for number in 0..batches {
         net.submit(number as usize % size, number, &Unsigned)?;
     }
-    ensure!(net.executed == batches * size as u64, "unexpected number of block executions: {}", net.executed);
+    ensure!(
+        net.executed == batches * size as u64,
+        "unexpected number of block executions: {}",
+        net.executed
+    );
     let each = |sum: u64| sum as f64 / batches as f64;
     let checked = checker.0.load(Ordering::Relaxed) - checks;
-    Ok([each(net.messages - messages), each(net.bytes - bytes), each(checked)])
+    Ok([
+        each(net.messages - messages),
+        each(net.bytes - bytes),
+        each(checked),
+    ])
 }
 
 /// Measures a view change among 21 validators in one thread, with a full window of prepared proposals.
@@ -280,13 +321,20 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
 fn view_change() -> Result<(Duration, Duration, u64)> {
     let size = 21;
     let checkers: Vec<CachingChecker> = (0..size).map(|_| CachingChecker::default()).collect();
-    let mut net = Net::new(size, true, checkers.iter().map(|c| c as &dyn Checker).collect())?;
+    let mut net = Net::new(
+        size,
+        true,
+        checkers.iter().map(|c| c as &dyn Checker).collect(),
+    )?;
     let window = net.config.window();
     net.hushed = true;
     for number in 0..window {
         net.submit(1, number, &*Keys::Real.signer(1))?;
     }
-    ensure!(net.executed == 0, "a block was committed before the view change");
+    ensure!(
+        net.executed == 0,
+        "a block was committed before the view change"
+    );
     let checked = |n: &CachingChecker| n.checked.load(Ordering::Relaxed);
     let before: Vec<u64> = checkers.iter().map(checked).collect();
     net.busy.fill(Duration::ZERO);
@@ -294,7 +342,10 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
     let longest = |net: &Net<'_>| net.busy.iter().max().copied().context("no validators");
     let mut begun = None;
     while net.executed < window * (size as u64 - 1) {
-        ensure!(net.now < 100_000, "the view change did not complete, or the new view made no progress");
+        ensure!(
+            net.now < 100_000,
+            "the view change did not complete, or the new view made no progress"
+        );
         net.now += 250;
         for n in 1..size {
             net.step(n, Input::Tick);
@@ -306,26 +357,53 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
             }
         }
     }
-    let most = checkers.iter().zip(before).map(|(c, b)| checked(c) - b).max().unwrap_or(0);
-    Ok((begun.context("the validators did not enter a new view")?, longest(&net)?, most))
+    let most = checkers
+        .iter()
+        .zip(before)
+        .map(|(c, b)| checked(c) - b)
+        .max()
+        .unwrap_or(0);
+    Ok((
+        begun.context("the validators did not enter a new view")?,
+        longest(&net)?,
+        most,
+    ))
 }
 
 /// Runs the `consensus` benchmark.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    for (at_once, load) in [(1, "one batch at a time"), (AT_ONCE, "bursts of 400 batches")] {
+    for (at_once, load) in [
+        (1, "one batch at a time"),
+        (AT_ONCE, "bursts of 400 batches"),
+    ] {
         let [alone, checked] = inputs_per_second(at_once)?;
         let what = format!("consensus inputs per second, N = 4, one core, {load}");
         report.number(&what, alone, 1e6, "/s");
-        report.plain("same, including message verification", &format!("{checked:.0}/s"), "");
+        report.plain(
+            "same, including message verification",
+            &format!("{checked:.0}/s"),
+            "",
+        );
     }
     let mut first = None;
     for size in SIZES {
         let [messages, bytes, checks] = cost_of_a_batch(size)?;
         let [m, b, c] = *first.get_or_insert([messages, bytes, checks]);
-        let figure =
-            format!("{messages:.0} messages, {:.1} KiB, {checks:.0} signature checks", bytes / 1024.0);
-        let growth = format!("{:.1}x, {:.1}x, {:.1}x the cost at N = 4", messages / m, bytes / b, checks / c);
-        report.plain(&format!("cost of a block with one 1 KiB batch, N = {size}"), &figure, &growth);
+        let figure = format!(
+            "{messages:.0} messages, {:.1} KiB, {checks:.0} signature checks",
+            bytes / 1024.0
+        );
+        let growth = format!(
+            "{:.1}x, {:.1}x, {:.1}x the cost at N = 4",
+            messages / m,
+            bytes / b,
+            checks / c
+        );
+        report.plain(
+            &format!("cost of a block with one 1 KiB batch, N = {size}"),
+            &figure,
+            &growth,
+        );
     }
     let (begun, executed, checks) = view_change()?;
     let figure = format!(

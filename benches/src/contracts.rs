@@ -44,8 +44,18 @@ fn deploy(code: &[u8], arguments: &[&str]) -> Body {
 }
 
 fn call(contract: u32, method: &str, prefix: u64, limit: u64) -> Body {
-    let call = Call { contract, method: method.into(), arguments: vec![format!("{prefix}/")], funds: None };
-    Act::Call { call, limit, reference: String::new() }.body()
+    let call = Call {
+        contract,
+        method: method.into(),
+        arguments: vec![format!("{prefix}/")],
+        funds: None,
+    };
+    Act::Call {
+        call,
+        limit,
+        reference: String::new(),
+    }
+    .body()
 }
 
 /// Returns a module of nearly the largest size, whose many blocks and pending operands are slow to compile.
@@ -54,13 +64,23 @@ fn heavy(seed: u32) -> Vec<u8> {
     let code = &mut body.instructions();
     (0..60).for_each(|local| _ = code.local_get(local));
     (0..5900).for_each(|local| {
-        _ = code.local_get(local % 60).if_(wasm::BlockType::Empty).return_().end().local_tee(local % 60)
+        _ = code
+            .local_get(local % 60)
+            .if_(wasm::BlockType::Empty)
+            .return_()
+            .end()
+            .local_tee(local % 60)
     });
     code.i32_const(seed as i32).return_().end();
     let mut types = wasm::TypeSection::new();
     types.ty().function([], []);
-    let memory =
-        wasm::MemoryType { minimum: 0, maximum: None, memory64: false, shared: false, page_size_log2: None };
+    let memory = wasm::MemoryType {
+        minimum: 0,
+        maximum: None,
+        memory64: false,
+        shared: false,
+        page_size_log2: None,
+    };
     let mut module = wasm::Module::new();
     module
         .section(&types)
@@ -85,19 +105,30 @@ fn in_memory(report: &mut Report) -> Result<()> {
     };
     let asset = AssetId(wmall_ledger::Reader(&ledger.state).asset_count()?);
     let setup = [
-        assets::Act::Create { name: "a".into(), decimals: 0 }.body(),
-        assets::Act::Issue { asset, to: shop, units: 1 << 40 }.body(),
+        assets::Act::Create {
+            name: "a".into(),
+            decimals: 0,
+        }
+        .body(),
+        assets::Act::Issue {
+            asset,
+            to: shop,
+            units: 1 << 40,
+        }
+        .body(),
         deploy(MISBEHAVE, &[]),
     ];
     ledger.run(&[(council, admit.body())])?;
     ledger.run(&setup.map(|body| (SHOP, body)))?;
     // There are several times as many as the cache holds.
     (0..600).try_for_each(|seed| ledger.run(&[(SHOP, deploy(&heavy(seed), &[]))]).map(drop))?;
-    let trial =
-        json!({ "try": { "call": { "contract": 500, "method": "run", "arguments": ["0/"] }, "at_ms": 0 } });
-    let load = wmall_chain_runtime::query("contracts", trial, &ledger.state)?["work"].as_u64().unwrap_or(0);
+    let trial = json!({ "try": { "call": { "contract": 500, "method": "run", "arguments": ["0/"] }, "at_ms": 0 } });
+    let load = wmall_chain_runtime::query("contracts", trial, &ledger.state)?["work"]
+        .as_u64()
+        .unwrap_or(0);
     let mut time = |count: u64, code, make: &dyn Fn(u64) -> Body| {
-        let block = |run| Vec::from_iter((run * count..(run + 1) * count).map(|index| (SHOP, make(index))));
+        let block =
+            |run| Vec::from_iter((run * count..(run + 1) * count).map(|index| (SHOP, make(index))));
         (0..RUNS as u64)
             .map(|run| Ok(ledger.run_expecting(&block(run), code)?.0))
             .collect::<Result<_>>()
@@ -105,9 +136,17 @@ fn in_memory(report: &mut Report) -> Result<()> {
     };
     let payee = |index: u64| AccountId(blake3::hash(&index.to_le_bytes()).into());
     let plain = time(TRANSFERS, 0, &|index| {
-        assets::Act::Transfer { asset, outputs: vec![(payee(index), 1)] }.body()
+        assets::Act::Transfer {
+            asset,
+            outputs: vec![(payee(index), 1)],
+        }
+        .body()
     })?;
-    report.plain("executing a block of transfers", &format!("{plain:.0} ms"), "");
+    report.plain(
+        "executing a block of transfers",
+        &format!("{plain:.0} ms"),
+        "",
+    );
     for (method, code) in METHODS {
         report.at_most(
             &format!("executing a block of `{method}`"),
@@ -116,8 +155,15 @@ fn in_memory(report: &mut Report) -> Result<()> {
             "times",
         );
     }
-    let cold = time(BLOCK_WORK / (load + 512), 0, &|index| call(index as u32 + 2, "run", 0, load))?;
-    report.at_most("executing a block of uncached modules", cold / plain, 3.0, "times");
+    let cold = time(BLOCK_WORK / (load + 512), 0, &|index| {
+        call(index as u32 + 2, "run", 0, load)
+    })?;
+    report.at_most(
+        "executing a block of uncached modules",
+        cold / plain,
+        3.0,
+        "times",
+    );
     Ok(())
 }
 
@@ -126,33 +172,67 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
     net.as_shop(deploy(MISBEHAVE, &[])).await?;
     net.as_shop(deploy(STAMP_CARD, &["1", "10", "1"])).await?;
     net.as_shop(
-        members::Act::Delegate { account: account_of(2), right: members::Right::Till, daily_limit: u64::MAX }
-            .body(),
+        members::Act::Delegate {
+            account: account_of(2),
+            right: members::Right::Till,
+            daily_limit: u64::MAX,
+        }
+        .body(),
     )
     .await?;
     let buy = Call {
         contract: 2,
         method: "buy".into(),
         arguments: Vec::new(),
-        funds: Some(Funds { asset: POINT, units: 1 }),
+        funds: Some(Funds {
+            asset: POINT,
+            units: 1,
+        }),
     };
-    let buy = net.chain.contract_call(buy, net.key("merchant-1")?.account(), String::new()).await?;
+    let buy = net
+        .chain
+        .contract_call(buy, net.key("merchant-1")?.account(), String::new())
+        .await?;
     let mut runs = Vec::new();
     for _ in 0..RUNS {
-        runs.push([net.transfers().await?, net.send(10, |_, _| buy.clone()).await?]);
+        runs.push([
+            net.transfers().await?,
+            net.send(10, |_, _| buy.clone()).await?,
+        ]);
     }
     let [transfers, stamps] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
-    compare(report, "stamp-card calls", stamps, "transfers", transfers, 0.3);
+    compare(
+        report,
+        "stamp-card calls",
+        stamps,
+        "transfers",
+        transfers,
+        0.3,
+    );
     for (method, code) in METHODS {
         let mut signed = Vec::new();
         for index in 0..BLOCKS * CALLS {
-            signed.push(net.chain.sign(&KeyFile::generate()?, call(1, method, index, MAX_LIMIT)).await?);
+            signed.push(
+                net.chain
+                    .sign(&KeyFile::generate()?, call(1, method, index, MAX_LIMIT))
+                    .await?,
+            );
         }
         let started = Instant::now();
-        let done = futures_util::future::try_join_all(signed.iter().map(|one| net.chain.send(one))).await?;
-        ensure!(done.iter().all(|proven| proven.receipt.code == code), "`{method}` has another result");
-        let ratio = started.elapsed().as_secs_f64() / BLOCKS as f64 / (TRANSFERS as f64 / transfers);
-        report.at_most(&format!("a block's work of `{method}`, on validators"), ratio, 3.0, "times");
+        let done = futures_util::future::try_join_all(signed.iter().map(|one| net.chain.send(one)))
+            .await?;
+        ensure!(
+            done.iter().all(|proven| proven.receipt.code == code),
+            "`{method}` has another result"
+        );
+        let ratio =
+            started.elapsed().as_secs_f64() / BLOCKS as f64 / (TRANSFERS as f64 / transfers);
+        report.at_most(
+            &format!("a block's work of `{method}`, on validators"),
+            ratio,
+            3.0,
+            "times",
+        );
     }
     Ok(())
 }
@@ -161,12 +241,30 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
 async fn mint_gas() -> Result<u64> {
     let (_anvil, url) = wmall_tests::anvil::start();
     let wallet = Wallet::new(Node::new(&url, false)?, EvmKey::generate()?);
-    wallet.node.request("anvil_setBalance", json!([wallet.key.address(), "0xffffffffffffffff"])).await?;
-    let mut keys = (0..21).map(|_| EvmKey::generate()).collect::<Result<Vec<_>, _>>()?;
+    wallet
+        .node
+        .request(
+            "anvil_setBalance",
+            json!([wallet.key.address(), "0xffffffffffffffff"]),
+        )
+        .await?;
+    let mut keys = (0..21)
+        .map(|_| EvmKey::generate())
+        .collect::<Result<Vec<_>, _>>()?;
     keys.sort_by_key(EvmKey::address);
-    let signers =
-        keys.iter().map(|key| Signatory { account: AccountId([0; 32]), address: key.address() }).collect();
-    let mandate = Mandate { number: 1, signers, daily_limit: u64::MAX, minimum: 1 };
+    let signers = keys
+        .iter()
+        .map(|key| Signatory {
+            account: AccountId([0; 32]),
+            address: key.address(),
+        })
+        .collect();
+    let mandate = Mandate {
+        number: 1,
+        signers,
+        daily_limit: u64::MAX,
+        minimum: 1,
+    };
     let ledger = [1; 32];
     let token = TokenContract::deployed(
         &wallet.node,
@@ -184,13 +282,29 @@ async fn mint_gas() -> Result<u64> {
         deadline_s: u64::MAX,
         progress: Progress::Open,
     };
-    let digest = Message::Mint { committee: 1, transfer }.digest(ledger, &token);
-    let signatures = keys[..15].iter().flat_map(|key| key.sign(&digest)).collect();
-    Ok(TokenContract::open(&wallet.node, &token).await?.mint(&wallet, transfer, signatures).await?.gas)
+    let digest = Message::Mint {
+        committee: 1,
+        transfer,
+    }
+    .digest(ledger, &token);
+    let signatures = keys[..15]
+        .iter()
+        .flat_map(|key| key.sign(&digest))
+        .collect();
+    Ok(TokenContract::open(&wallet.node, &token)
+        .await?
+        .mint(&wallet, transfer, signatures)
+        .await?
+        .gas)
 }
 
 pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    report.at_most("a mint with 15 signatures", mint_gas().await? as f64, 250_000.0, "gas");
+    report.at_most(
+        "a mint with 15 signatures",
+        mint_gas().await? as f64,
+        250_000.0,
+        "gas",
+    );
     in_memory(report)?;
     let mut net = Net::up(directory, binary, 4).await?;
     on_validators(&mut net, report).await?;

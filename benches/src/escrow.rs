@@ -31,25 +31,68 @@ fn with_received_orders() -> Result<Ledger> {
     let merchant = AccountId::of(&shop);
     let admit = |key: &PublicKey, role| {
         let account = AccountId::of(key);
-        members::Act::Admit { account, name: "shop".into(), roles: vec![role], deposit: 0 }.body()
+        members::Act::Admit {
+            account,
+            name: "shop".into(),
+            roles: vec![role],
+            deposit: 0,
+        }
+        .body()
     };
     let fund = |number: u64, units| {
         let to = AccountId::of(&key(number));
-        (gateway, reserve::Act::Attest { to, units, reference: number.to_string() }.body())
+        (
+            gateway,
+            reserve::Act::Attest {
+                to,
+                units,
+                reference: number.to_string(),
+            }
+            .body(),
+        )
     };
     let mut actions: Vec<(PublicKey, Body)> = vec![
-        (council, reserve::Act::Open { symbol: "POINT".into() }.body()),
+        (
+            council,
+            reserve::Act::Open {
+                symbol: "POINT".into(),
+            }
+            .body(),
+        ),
         (council, admit(&gateway, Role::Gateway)),
         (council, admit(&shop, Role::Merchant)),
     ];
-    actions.extend((0..BUYERS).map(|number| fund(number, FUNDS)).chain([fund(BUYERS + 1, 2 * STAKE)]));
-    actions
-        .push((shop, settlement::Act::Deposit { merchant, units: STAKE, reference: String::new() }.body()));
+    actions.extend(
+        (0..BUYERS)
+            .map(|number| fund(number, FUNDS))
+            .chain([fund(BUYERS + 1, 2 * STAKE)]),
+    );
+    actions.push((
+        shop,
+        settlement::Act::Deposit {
+            merchant,
+            units: STAKE,
+            reference: String::new(),
+        }
+        .body(),
+    ));
     actions.push((shop, Act::Open(terms()).body()));
-    actions.push((shop, Act::List { merchant, products: (0..LINES).map(listing).collect() }.body()));
+    actions.push((
+        shop,
+        Act::List {
+            merchant,
+            products: (0..LINES).map(listing).collect(),
+        }
+        .body(),
+    ));
     let purchase = Purchase {
         merchant,
-        lines: (0..LINES).map(|number| Units { sku: format!("p{number}"), quantity: 1 }).collect(),
+        lines: (0..LINES)
+            .map(|number| Units {
+                sku: format!("p{number}"),
+                quantity: 1,
+            })
+            .collect(),
         max_total: FUNDS,
         min_return_days: 0,
         convert: Vec::new(),
@@ -59,15 +102,24 @@ fn with_received_orders() -> Result<Ledger> {
     };
     let place = Act::Place(purchase.into()).body();
     for order in 1..=ORDERS {
-        let (buyer, take) = (key(order % BUYERS), |step| Act::Update { order, step }.body());
+        let (buyer, take) = (key(order % BUYERS), |step| {
+            Act::Update { order, step }.body()
+        });
         actions.extend([
             (buyer, place.clone()),
             (shop, take(Step::Accept)),
-            (shop, take(Step::Ship { tracking: String::new() })),
+            (
+                shop,
+                take(Step::Ship {
+                    tracking: String::new(),
+                }),
+            ),
             (buyer, take(Step::Receive)),
         ]);
     }
-    actions.chunks(BLOCK).try_for_each(|actions| ledger.run(actions).map(drop))?;
+    actions
+        .chunks(BLOCK)
+        .try_for_each(|actions| ledger.run(actions).map(drop))?;
     Ok(ledger)
 }
 
@@ -78,8 +130,13 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         asset: AssetId(0),
         outputs: vec![(AccountId::of(&key((number + 1) % BUYERS)), 1)],
     };
-    let transfers = Vec::from_iter((0..BUYERS).map(|number| (key(number), transfer(number).body())));
-    let quiet = median((0..9).map(|_| Ok(ledger.run(&transfers)?.0)).collect::<Result<_>>()?);
+    let transfers =
+        Vec::from_iter((0..BUYERS).map(|number| (key(number), transfer(number).body())));
+    let quiet = median(
+        (0..9)
+            .map(|_| Ok(ledger.run(&transfers)?.0))
+            .collect::<Result<_>>()?,
+    );
     ledger.now += RETURN_PERIOD_MS;
     let (mut closed, mut times) = (0, Vec::new());
     while closed < ORDERS as usize {
@@ -90,9 +147,17 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         times.push(millis);
     }
     let blocks = format!("{} blocks", times.len());
-    report.plain("closing 100,000 orders of 15 lines", &blocks, "each also ran 1,000 transfers");
+    report.plain(
+        "closing 100,000 orders of 15 lines",
+        &blocks,
+        "each also ran 1,000 transfers",
+    );
     let (slowest, busy) = (times.iter().copied().fold(0.0, f64::max), median(times));
     let baseline = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
-    report.plain("same, execution time per block (p50)", &format!("{busy:.1} ms"), &baseline);
+    report.plain(
+        "same, execution time per block (p50)",
+        &format!("{busy:.1} ms"),
+        &baseline,
+    );
     Ok(())
 }

@@ -23,9 +23,21 @@ impl Ledger {
     pub(crate) fn new() -> Result<(Self, PublicKey)> {
         let genesis = crate::scale::genesis()?;
         let first = wmall_chain_runtime::launch(&genesis, &Sections::new(), &BTreeMap::new())?;
-        let state = first.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        let state = first
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect();
         let council = genesis.council.keys[0];
-        Ok((Self { genesis, state, nonces: BTreeMap::new(), sequence: 0, now: 1 }, council))
+        Ok((
+            Self {
+                genesis,
+                state,
+                nonces: BTreeMap::new(),
+                sequence: 0,
+                now: 1,
+            },
+            council,
+        ))
     }
 
     /// Executes one block, in which every action must succeed. Returns the milliseconds, and the number of scheduled
@@ -35,15 +47,33 @@ impl Ledger {
     }
 
     /// Like [`Self::run`], for actions that have this result code.
-    pub(crate) fn run_expecting(&mut self, actions: &[(PublicKey, Body)], code: u16) -> Result<(f64, usize)> {
+    pub(crate) fn run_expecting(
+        &mut self,
+        actions: &[(PublicKey, Body)],
+        code: u16,
+    ) -> Result<(f64, usize)> {
         let (chain, mut transactions) = (self.genesis.id(), Vec::new());
         for (key, body) in actions {
-            let sender = if self.genesis.council.keys.contains(key) { council() } else { AccountId::of(key) };
+            let sender = if self.genesis.council.keys.contains(key) {
+                council()
+            } else {
+                AccountId::of(key)
+            };
             let nonce = self.nonces.entry(sender).or_default();
-            let unsigned =
-                Unsigned::new(&chain, sender, std::mem::replace(nonce, *nonce + 1), self.now, body.clone());
-            transactions
-                .push(Transaction { unsigned, signatures: vec![Signed { key: *key, signature: [0; 64] }] });
+            let unsigned = Unsigned::new(
+                &chain,
+                sender,
+                std::mem::replace(nonce, *nonce + 1),
+                self.now,
+                body.clone(),
+            );
+            transactions.push(Transaction {
+                unsigned,
+                signatures: vec![Signed {
+                    key: *key,
+                    signature: [0; 64],
+                }],
+            });
         }
         self.sequence += 1;
         let (sequence, none) = (Sequence(self.sequence), Digest([0; 32]));
@@ -62,7 +92,10 @@ impl Ledger {
             .outcomes
             .iter()
             .find(|outcome| !matches!(outcome, Outcome::Done(receipt) if receipt.code == code));
-        ensure!(failed.is_none(), "an action failed or was put off: {failed:?}");
+        ensure!(
+            failed.is_none(),
+            "an action failed or was put off: {failed:?}"
+        );
         for (key, value) in done.writes {
             match value {
                 Some(value) => self.state.insert(key, value),

@@ -20,7 +20,10 @@ fn time(browser: &Browser, path: &str) -> Result<f64> {
     let once = |_| {
         let started = Instant::now();
         let page = String::from_utf8(browser.file(path))?;
-        ensure!(page.matches("/transactions/").count() == 25, "the history is not full: {page}");
+        ensure!(
+            page.matches("/transactions/").count() == 25,
+            "the history is not full: {page}"
+        );
         Ok(started.elapsed().as_secs_f64() * 1e3)
     };
     Ok(median((0..REQUESTS).map(once).collect::<Result<_>>()?))
@@ -33,8 +36,14 @@ async fn grow(devnet: &Devnet, shop: &KeyFile, (rounds, count): (usize, usize)) 
     }
     for (_, address) in validators(devnet) {
         let (rpc, started) = (connect(address).await?, Instant::now());
-        while wmall_chain_api::ChainApiClient::status(&rpc).await.map(|at| at.final_height < at.height)? {
-            ensure!(started.elapsed() < Duration::from_secs(300), "the chain does not become idle");
+        while wmall_chain_api::ChainApiClient::status(&rpc)
+            .await
+            .map(|at| at.final_height < at.height)?
+        {
+            ensure!(
+                started.elapsed() < Duration::from_secs(300),
+                "the chain does not become idle"
+            );
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
@@ -47,7 +56,11 @@ async fn grow(devnet: &Devnet, shop: &KeyFile, (rounds, count): (usize, usize)) 
 pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let shop = KeyFile::generate()?;
     let count = env_or("WMALL_TRANSACTIONS", 100_000) as usize;
-    let sign = |challenge: &str| wmall_explorer::sign_challenge(challenge, &shop, &shop.account()).unwrap().1;
+    let sign = |challenge: &str| {
+        wmall_explorer::sign_challenge(challenge, &shop, &shop.account())
+            .unwrap()
+            .1
+    };
     let mut browser = Browser::signed_in(devnet.layout().root(), sign);
     browser.accept = "text/html";
     let path = format!("/accounts/{}", shop.account().address());

@@ -23,8 +23,10 @@ fn measure(net: &Net, binary: &Path, scope: &str) -> Result<[f64; 3]> {
         let directory = tempfile::tempdir_in(net.devnet.layout().root())?;
         let to = format!("--dir={}", directory.path().display());
         let started = Instant::now();
-        let (bytes, output) =
-            memory::watched(binary, &[&config, "-o", "json", "data", "export", scope, &to])?;
+        let (bytes, output) = memory::watched(
+            binary,
+            &[&config, "-o", "json", "data", "export", scope, &to],
+        )?;
         seconds.push(started.elapsed().as_secs_f64());
         peak = bytes.max(peak);
         rows = serde_json::from_str::<serde_json::Value>(&output)?["rows"]["movements"]
@@ -38,7 +40,11 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
     const SCOPES: [&str; 2] = ["--shop=TEA", "--all"];
     let mut net = Net::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
     let shop = net.key("merchant-1")?.account();
-    let pay = assets::Act::Transfer { asset: POINT, outputs: vec![(shop, 1)] }.body();
+    let pay = assets::Act::Transfer {
+        asset: POINT,
+        outputs: vec![(shop, 1)],
+    }
+    .body();
     let mut sizes = Vec::new();
     // Funding the accounts has made as many movements as one round.
     for rounds in [&[ROUNDS][..], &[ROUNDS + 1; 9]] {
@@ -47,10 +53,20 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
         }
         net.as_shop(pay.clone()).await?;
         tokio::time::sleep(std::time::Duration::from_secs(10)).await;
-        sizes.push(SCOPES.iter().map(|scope| measure(&net, binary, scope)).collect::<Result<Vec<_>>>()?);
+        sizes.push(
+            SCOPES
+                .iter()
+                .map(|scope| measure(&net, binary, scope))
+                .collect::<Result<Vec<_>>>()?,
+        );
     }
     for (scope, (small, large)) in SCOPES.iter().zip(sizes[0].iter().zip(&sizes[1])) {
-        ensure!(large[0] / small[0] > 9.9, "the exports have {} and {} movements", small[0], large[0]);
+        ensure!(
+            large[0] / small[0] > 9.9,
+            "the exports have {} and {} movements",
+            small[0],
+            large[0]
+        );
         for [rows, seconds, peak] in [small, large] {
             report.plain(
                 &format!("export {scope}, {rows} events"),

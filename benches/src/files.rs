@@ -34,11 +34,22 @@ fn count() -> u64 {
 }
 
 fn apply(state: &State, commands: impl IntoIterator<Item = Result<Command>>) -> Result<()> {
-    let items =
-        commands.into_iter().map(|command| Ok(Envelope { request: None, by: None, command: command? }));
+    let items = commands.into_iter().map(|command| {
+        Ok(Envelope {
+            request: None,
+            by: None,
+            command: command?,
+        })
+    });
     let index = state.applied().index() + 1;
-    let bytes = codec::encode(&Batch { now_ms: index, items: items.collect::<Result<_>>()? });
-    state.apply(vec![(LogId::new(1, 1, index), Entry::Commands(bytes.into()))])?;
+    let bytes = codec::encode(&Batch {
+        now_ms: index,
+        items: items.collect::<Result<_>>()?,
+    });
+    state.apply(vec![(
+        LogId::new(1, 1, index),
+        Entry::Commands(bytes.into()),
+    )])?;
     Ok(())
 }
 
@@ -60,21 +71,37 @@ fn register(n: u8) -> Result<Command> {
         release: Release::own(),
         disks: vec![disk],
     };
-    Ok(Command::Register { registration, replaces: None, older: Vec::new() })
+    Ok(Command::Register {
+        registration,
+        replaces: None,
+        older: Vec::new(),
+    })
 }
 
 /// Returns the IDs of the `n`th file and of its only chunk.
 fn file(n: u64) -> Result<(FileId, ChunkId)> {
     let chunk = ChunkId::of(&n.to_le_bytes());
-    Ok((Manifest::new(LENGTH.into(), DEFAULT_CHUNK_SIZE, vec![chunk])?.id(), chunk))
+    Ok((
+        Manifest::new(LENGTH.into(), DEFAULT_CHUNK_SIZE, vec![chunk])?.id(),
+        chunk,
+    ))
 }
 
 fn commit(n: u64) -> Result<Command> {
     let (id, chunk) = file(n)?;
-    let promise = |n: u8| Promise { slot: n - 1, disk: DiskId(n.into()), incarnation: Incarnation([n; 16]) };
+    let promise = |n: u8| Promise {
+        slot: n - 1,
+        disk: DiskId(n.into()),
+        incarnation: Incarnation([n; 16]),
+    };
     let promises = DISKS.map(promise).into();
-    let chunks =
-        vec![PromisedChunk { id: chunk, length: LENGTH, row_version: 1, digests: Vec::new(), promises }];
+    let chunks = vec![PromisedChunk {
+        id: chunk,
+        length: LENGTH,
+        row_version: 1,
+        digests: Vec::new(),
+        promises,
+    }];
     let file = FileCommit {
         upload: UploadId([1; 16]),
         pool: PoolId(1),
@@ -94,7 +121,10 @@ fn fill_to(state: &State, files: u64) -> Result<()> {
     for first in (state.counters().1.files..files).step_by(AT_ONCE as usize) {
         apply(state, (first..first + AT_ONCE).map(commit))?;
     }
-    ensure!(state.counters().1.files == files, "some commits were rejected");
+    ensure!(
+        state.counters().1.files == files,
+        "some commits were rejected"
+    );
     Ok(())
 }
 
@@ -103,9 +133,21 @@ pub(crate) fn fill(view: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let state = State::open(Box::new(Buffered::new(LsmStore::create_anew(view)?)))?;
     apply(&state, DISKS.map(register))?;
-    let (rows, based_on) = (vec![DISKS.map(|n| DiskId(n.into())).into(); 1024], state.map_version());
+    let (rows, based_on) = (
+        vec![DISKS.map(|n| DiskId(n.into())).into(); 1024],
+        state.map_version(),
+    );
     let (name, scheme) = ("3x".parse()?, "3x".parse()?);
-    apply(&state, [Ok(Command::CreatePool { name, scheme, pg_bits: 10, rows, based_on })])?;
+    apply(
+        &state,
+        [Ok(Command::CreatePool {
+            name,
+            scheme,
+            pg_bits: 10,
+            rows,
+            based_on,
+        })],
+    )?;
     answer(|| {
         fill_to(&state, state.counters().1.files + count() / STEPS)?;
         Ok(vec![memory::peak(std::process::id())? as f64])
@@ -121,8 +163,15 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
         let started = Instant::now();
         let peak = child.ask()?[0];
         let rate = (count / STEPS) as f64 / started.elapsed().as_secs_f64();
-        let what = format!("memory of the state machine and its database, {} files", count / STEPS * step);
-        report.plain(&what, &format!("{:.0} MiB", mib(peak as u64)), &format!("{rate:.0} commits/s"));
+        let what = format!(
+            "memory of the state machine and its database, {} files",
+            count / STEPS * step
+        );
+        report.plain(
+            &what,
+            &format!("{:.0} MiB", mib(peak as u64)),
+            &format!("{rate:.0} commits/s"),
+        );
         peaks.push(peak);
     }
     let slope = (peaks[peaks.len() - 1] - peaks[0]) / (count - count / STEPS) as f64;
@@ -134,8 +183,19 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     )))?;
     // Reapply the lost commits, as a real node would from its log.
     fill_to(&state, count)?;
-    let first = state.query(&Query::File { id: file(0)?.0, first: 0 }, &UnavailableDisks::new());
+    let first = state.query(
+        &Query::File {
+            id: file(0)?.0,
+            first: 0,
+        },
+        &UnavailableDisks::new(),
+    );
     ensure!(first.is_ok(), "the first file is missing");
-    report.at_most("time to recover all files after SIGKILL", started.elapsed().as_secs_f64(), 10.0, "s");
+    report.at_most(
+        "time to recover all files after SIGKILL",
+        started.elapsed().as_secs_f64(),
+        10.0,
+        "s",
+    );
     Ok(())
 }

@@ -22,11 +22,29 @@ const PAIRS: usize = 9;
 /// Enrols a user with a scope on the bucket `grants`, since operators need no grants.
 fn enrol(devnet: &Devnet, (directory, binary): (&Path, &Path)) -> Result<ClientConfig> {
     let create = "node token create --role client --name reader --scope grants:write".split(' ');
-    let token =
-        Command::new(binary).arg("--config").arg(devnet.layout().client()).args(create).output()?.stdout;
+    let token = Command::new(binary)
+        .arg("--config")
+        .arg(devnet.layout().client())
+        .args(create)
+        .output()?
+        .stdout;
     let (token, home) = (String::from_utf8(token)?, directory.join("reader"));
-    let init = ["user", "init", "--join", token.lines().last().context("no token was created")?, "--dir"];
-    ensure!(Command::new(binary).args(init).arg(&home).output()?.status.success(), "the user did not join");
+    let init = [
+        "user",
+        "init",
+        "--join",
+        token.lines().last().context("no token was created")?,
+        "--dir",
+    ];
+    ensure!(
+        Command::new(binary)
+            .args(init)
+            .arg(&home)
+            .output()?
+            .status
+            .success(),
+        "the user did not join"
+    );
     Ok(ClientConfig::load(&home.join("client.toml"))?)
 }
 
@@ -39,17 +57,36 @@ async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]
     small::each(&clients, "file", (FILES / 4, FILES), small::get).await?;
     let started = Instant::now();
     small::each(&clients, "file", (3 * FILES, FILES), small::get).await?;
-    let (gets, started) = ((3 * FILES) as f64 / started.elapsed().as_secs_f64(), Instant::now());
-    let download = clients[0].0.get(&Source::Object((**bucket).clone(), "large".parse()?), None).await?;
-    let bytes =
-        download.copy_to(&mut tokio::io::sink(), None).await? as f64 / started.elapsed().as_secs_f64();
+    let (gets, started) = (
+        (3 * FILES) as f64 / started.elapsed().as_secs_f64(),
+        Instant::now(),
+    );
+    let download = clients[0]
+        .0
+        .get(&Source::Object((**bucket).clone(), "large".parse()?), None)
+        .await?;
+    let bytes = download.copy_to(&mut tokio::io::sink(), None).await? as f64
+        / started.elapsed().as_secs_f64();
     futures_util::future::join_all(clients.iter().map(|(client, _)| client.close())).await;
     Ok([gets, bytes])
 }
 
-pub(crate) async fn run(devnet: &Devnet, places: (&Path, &Path), report: &mut Report) -> Result<()> {
-    let (operator, bucket) = (devnet.connect().await?, Arc::new(BucketName::new("grants")?));
-    operator.create_bucket((*bucket).clone(), None, wmall_proto::pool::BucketRules::default()).await?;
+pub(crate) async fn run(
+    devnet: &Devnet,
+    places: (&Path, &Path),
+    report: &mut Report,
+) -> Result<()> {
+    let (operator, bucket) = (
+        devnet.connect().await?,
+        Arc::new(BucketName::new("grants")?),
+    );
+    operator
+        .create_bucket(
+            (*bucket).clone(),
+            None,
+            wmall_proto::pool::BucketRules::default(),
+        )
+        .await?;
     small::each(
         &vec![(operator.clone(), bucket.clone()); small::CLIENTS],
         "file",
@@ -57,8 +94,13 @@ pub(crate) async fn run(devnet: &Devnet, places: (&Path, &Path), report: &mut Re
         small::put,
     )
     .await?;
-    let options = PutOptions { object: Some(((*bucket).clone(), "large".parse()?)), ..PutOptions::default() };
-    operator.put(&mut Generated::new(1, LARGE), &options).await?;
+    let options = PutOptions {
+        object: Some(((*bucket).clone(), "large".parse()?)),
+        ..PutOptions::default()
+    };
+    operator
+        .put(&mut Generated::new(1, LARGE), &options)
+        .await?;
     let (user, mut pairs) = (enrol(devnet, places)?, Vec::new());
     for round in 0..PAIRS {
         let mut pair = [[0.0; 2]; 2];
@@ -70,15 +112,26 @@ pub(crate) async fn run(devnet: &Devnet, places: (&Path, &Path), report: &mut Re
         }
         pairs.push(pair);
     }
-    for (kind, what) in
-        ["get of 16 KiB with grants, 32 clients", "get of 512 MiB with grants"].into_iter().enumerate()
+    for (kind, what) in [
+        "get of 16 KiB with grants, 32 clients",
+        "get of 512 MiB with grants",
+    ]
+    .into_iter()
+    .enumerate()
     {
         let [without, with] =
-            [0, 1].map(|side| match median(pairs.iter().map(|pair| pair[side][kind]).collect()) {
-                gets if kind == 0 => format!("{gets:.0}/s"),
-                bytes => format!("{:.0} MiB/s", mib(bytes as u64)),
-            });
-        let ratio = median(pairs.iter().map(|[without, with]| with[kind] / without[kind]).collect());
+            [0, 1].map(
+                |side| match median(pairs.iter().map(|pair| pair[side][kind]).collect()) {
+                    gets if kind == 0 => format!("{gets:.0}/s"),
+                    bytes => format!("{:.0} MiB/s", mib(bytes as u64)),
+                },
+            );
+        let ratio = median(
+            pairs
+                .iter()
+                .map(|[without, with]| with[kind] / without[kind])
+                .collect(),
+        );
         report.share(what, with, format!("without: {without}"), ratio, 0.95);
     }
     Ok(())

@@ -26,32 +26,61 @@ struct Figures {
 }
 
 fn object(number: u64) -> (PutOptions, Vec<u8>) {
-    let object = Some((BUCKET.parse().unwrap(), format!("{number:012}").parse().unwrap()));
-    (PutOptions { object, ..PutOptions::default() }, number.to_le_bytes().repeat(8))
+    let object = Some((
+        BUCKET.parse().unwrap(),
+        format!("{number:012}").parse().unwrap(),
+    ));
+    (
+        PutOptions {
+            object,
+            ..PutOptions::default()
+        },
+        number.to_le_bytes().repeat(8),
+    )
 }
 
 async fn put(store: &Client, numbers: impl Iterator<Item = u64>) -> Result<()> {
-    Ok(store.put_many(stream::iter(numbers).map(object)).try_for_each(async |_| Ok(())).await?)
+    Ok(store
+        .put_many(stream::iter(numbers).map(object))
+        .try_for_each(async |_| Ok(()))
+        .await?)
 }
 
 /// Returns the objects per second.
 async fn fill(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
     let started = Instant::now();
-    future::try_join_all(
-        (0..CLIENTS).map(async |lane| {
-            put(&devnet.connect().await?, numbers.clone().skip(lane).step_by(CLIENTS)).await
-        }),
-    )
+    future::try_join_all((0..CLIENTS).map(async |lane| {
+        put(
+            &devnet.connect().await?,
+            numbers.clone().skip(lane).step_by(CLIENTS),
+        )
+        .await
+    }))
     .await?;
     let rate = (numbers.end - numbers.start) as f64 / started.elapsed().as_secs_f64();
-    eprintln!("{} objects, {rate:.0}/s, memory {:?}", numbers.end, memory::of_nodes(devnet)?);
+    eprintln!(
+        "{} objects, {rate:.0}/s, memory {:?}",
+        numbers.end,
+        memory::of_nodes(devnet)?
+    );
     Ok(rate)
 }
 
 /// Restarts all nodes as after a reboot. Returns the seconds until a read, and a write to every data node, succeed.
 async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
-    let names = Vec::from_iter(devnet.nodes().into_iter().map(|node| node.entry.name.to_string()));
-    names.iter().rev().try_for_each(|name| if is_clean { devnet.stop(name) } else { devnet.kill(name) })?;
+    let names = Vec::from_iter(
+        devnet
+            .nodes()
+            .into_iter()
+            .map(|node| node.entry.name.to_string()),
+    );
+    names.iter().rev().try_for_each(|name| {
+        if is_clean {
+            devnet.stop(name)
+        } else {
+            devnet.kill(name)
+        }
+    })?;
     wmall_tests::reboot::mark_rebooted(&devnet.layout().root().join("nodes"));
     evict(&devnet.layout().root().join("nodes"))?;
     let started = Instant::now();
@@ -60,7 +89,15 @@ async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
     }
     let store = devnet.connect().await?;
     let content = format!("{started:?}");
-    store.put(&mut content.as_bytes(), &PutOptions { ack: Ack::All, ..PutOptions::default() }).await?;
+    store
+        .put(
+            &mut content.as_bytes(),
+            &PutOptions {
+                ack: Ack::All,
+                ..PutOptions::default()
+            },
+        )
+        .await?;
     let (bucket, name) = object(1).0.object.context("no name")?;
     store.read(&Source::Object(bucket, name), 64).await?;
     Ok(started.elapsed().as_secs_f64())
@@ -82,8 +119,13 @@ fn evict(path: &std::path::Path) -> Result<()> {
 /// Replaces a follower while a client writes up to 500 objects per second. Returns the seconds until it has caught up.
 async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
     let store = devnet.connect().await?;
-    let follower =
-        store.status().await?.members.into_iter().find(|member| !member.leader).context("no follower")?;
+    let follower = store
+        .status()
+        .await?
+        .members
+        .into_iter()
+        .find(|member| !member.leader)
+        .context("no follower")?;
     store.remove_member(follower.id).await?;
     devnet.kill(&follower.name)?;
     let writing = tokio::spawn(async move {
@@ -103,13 +145,20 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
     let target = devnet.connect().await?.status().await?.index;
     let applied = || {
         let metrics = wmall_tests::http_get(&node.entry.ops.to_string(), "/metrics").ok()?;
-        metrics.lines().find_map(|line| line.strip_prefix("wmall_raft_applied_index ")?.parse::<u64>().ok())
+        metrics.lines().find_map(|line| {
+            line.strip_prefix("wmall_raft_applied_index ")?
+                .parse::<u64>()
+                .ok()
+        })
     };
     while applied() < Some(target) && !writing.is_finished() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     writing.abort();
-    writing.await.unwrap_or(Ok(())).map(|()| started.elapsed().as_secs_f64())
+    writing
+        .await
+        .unwrap_or(Ok(()))
+        .map(|()| started.elapsed().as_secs_f64())
 }
 
 async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Result<Figures> {
@@ -141,7 +190,11 @@ async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Resul
 
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let count = env_or("WMALL_FILES", 10_000_000) / 100 * 100;
-    devnet.connect().await?.create_bucket(BUCKET.parse()?, None, Default::default()).await?;
+    devnet
+        .connect()
+        .await?
+        .create_bucket(BUCKET.parse()?, None, Default::default())
+        .await?;
     let small = measure(devnet, 0..count / 10).await?;
     let large = measure(devnet, count / 10..count).await?;
     report.share(
@@ -152,14 +205,44 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         0.7,
     );
     for (what, small, large, most) in [
-        ("seconds to serve after a clean reboot", small.after_stop, large.after_stop, 2.0),
-        ("seconds to serve after a crash and reboot", small.after_kill, large.after_kill, 2.0),
-        ("MiB of a metadata node", small.metadata_mib, large.metadata_mib, 2.0),
+        (
+            "seconds to serve after a clean reboot",
+            small.after_stop,
+            large.after_stop,
+            2.0,
+        ),
+        (
+            "seconds to serve after a crash and reboot",
+            small.after_kill,
+            large.after_kill,
+            2.0,
+        ),
+        (
+            "MiB of a metadata node",
+            small.metadata_mib,
+            large.metadata_mib,
+            2.0,
+        ),
         ("MiB of a data node", small.data_mib, large.data_mib, 2.0),
-        ("seconds to replace a metadata node", small.replacement, large.replacement, 12.0),
+        (
+            "seconds to replace a metadata node",
+            small.replacement,
+            large.replacement,
+            12.0,
+        ),
     ] {
-        report.at_most(&format!("{what}: {large:.1} against {small:.1}"), large / small, most, "×");
+        report.at_most(
+            &format!("{what}: {large:.1} against {small:.1}"),
+            large / small,
+            most,
+            "×",
+        );
     }
-    report.at_most("memory of any node", large.metadata_mib.max(large.data_mib), 1024.0, "MiB");
+    report.at_most(
+        "memory of any node",
+        large.metadata_mib.max(large.data_mib),
+        1024.0,
+        "MiB",
+    );
     Ok(())
 }

@@ -25,8 +25,15 @@ pub(crate) struct Generated {
 
 impl Generated {
     pub(crate) fn new(seed: u64, size: u64) -> Self {
-        let block = (0..1 << 20).map(|i: u32| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
-        Self { left: size, state: seed, block, at: 0 }
+        let block = (0..1 << 20)
+            .map(|i: u32| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
+            .collect();
+        Self {
+            left: size,
+            state: seed,
+            block,
+            at: 0,
+        }
     }
 }
 
@@ -41,11 +48,16 @@ impl AsyncRead for Generated {
         }
         if self.at == 0 {
             // Changing one word is enough to make every block, and so every chunk, unique.
-            self.state = self.state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            self.state = self
+                .state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
             let word = self.state.to_le_bytes();
             self.block[..8].copy_from_slice(&word);
         }
-        let n = (self.block.len() - self.at).min(out.remaining()).min(self.left as usize);
+        let n = (self.block.len() - self.at)
+            .min(out.remaining())
+            .min(self.left as usize);
         out.put_slice(&self.block[self.at..self.at + n]);
         self.at += n;
         self.left -= n as u64;
@@ -58,15 +70,27 @@ impl AsyncRead for Generated {
 pub(crate) async fn put_rate(devnet: &Devnet, scheme: Option<Scheme>) -> Result<f64> {
     let store = devnet.connect().await?;
     let pool = if scheme.is_none() {
-        store.topology().pools.values().next().map(|t| t.pool.name.clone())
+        store
+            .topology()
+            .pools
+            .values()
+            .next()
+            .map(|t| t.pool.name.clone())
     } else {
         None
     };
-    let options = PutOptions { ack: Ack::All, scheme, pool, ..PutOptions::default() };
+    let options = PutOptions {
+        ack: Ack::All,
+        scheme,
+        pool,
+        ..PutOptions::default()
+    };
     let mut rates = Vec::new();
     for run in 0..RUNS {
         let started = Instant::now();
-        store.put(&mut Generated::new(run as u64 + 1, SIZE), &options).await?;
+        store
+            .put(&mut Generated::new(run as u64 + 1, SIZE), &options)
+            .await?;
         rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
     }
     store.close().await;
@@ -76,7 +100,10 @@ pub(crate) async fn put_rate(devnet: &Devnet, scheme: Option<Scheme>) -> Result<
 /// Returns the median throughput of a verified get, in bytes per second.
 pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
     let store = devnet.connect().await?;
-    let options = PutOptions { ack: Ack::All, ..PutOptions::default() };
+    let options = PutOptions {
+        ack: Ack::All,
+        ..PutOptions::default()
+    };
     let summary = store.put(&mut Generated::new(99, SIZE), &options).await?;
     let mut rates = Vec::new();
     for _ in 0..RUNS {

@@ -35,8 +35,13 @@ const CALLS: usize = 8;
 /// Number of sequential transactions used to measure latency on an idle chain.
 const ALONE: usize = 20;
 /// Categories of CPU time: four within the validators, and the client.
-const PARTS: [&str; 5] =
-    ["signatures, RPC and consensus", "execution", "logs and databases", "kernel", "client"];
+const PARTS: [&str; 5] = [
+    "signatures, RPC and consensus",
+    "execution",
+    "logs and databases",
+    "kernel",
+    "client",
+];
 
 /// A workload of transactions to submit.
 #[derive(Clone, Copy)]
@@ -59,7 +64,9 @@ pub(crate) struct Loaded {
 
 /// Returns how many signatures one core verifies per second, using batch verification.
 fn checks_per_second() -> Result<f64> {
-    let messages: Vec<[u8; 32]> = (0..4096u64).map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes()).collect();
+    let messages: Vec<[u8; 32]> = (0..4096u64)
+        .map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes())
+        .collect();
     let signed: Vec<(VerificationKeyBytes, Signature, &[u8; 32])> = messages
         .iter()
         .map(|m| (SigningKey::from(*m), m))
@@ -80,23 +87,37 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
         let [user, system] = cpu_seconds_of(&process).context("a validator has exited")?;
         (rest, kernel) = (rest + user, kernel + system);
-        for thread in std::fs::read_dir(process.join("task"))?.flatten().map(|entry| entry.path()) {
+        for thread in std::fs::read_dir(process.join("task"))?
+            .flatten()
+            .map(|entry| entry.path())
+        {
             let [user, _] = cpu_seconds_of(&thread).unwrap_or_default();
-            match std::fs::read_to_string(thread.join("comm")).unwrap_or_default().trim() {
+            match std::fs::read_to_string(thread.join("comm"))
+                .unwrap_or_default()
+                .trim()
+            {
                 "executor" => execution += user,
                 name if name.ends_with("-log") || name.starts_with("view") => logs += user,
                 _ => {}
             }
         }
     }
-    let client =
-        cpu_seconds_of(Path::new("/proc/self")).context("cannot read this process's CPU time")?.iter().sum();
+    let client = cpu_seconds_of(Path::new("/proc/self"))
+        .context("cannot read this process's CPU time")?
+        .iter()
+        .sum();
     Ok([rest - execution - logs, execution, logs, kernel, client])
 }
 
 pub(crate) fn genesis_of(devnet: &Devnet) -> Result<Genesis> {
     let config = wmall_client::ClientConfig::load(&devnet.layout().client())?;
-    Ok(GenesisFiles::new(&config.chain.context("the client configuration has no chain")?.genesis).load()?)
+    Ok(GenesisFiles::new(
+        &config
+            .chain
+            .context("the client configuration has no chain")?
+            .genesis,
+    )
+    .load()?)
 }
 
 /// Returns the ID of the devnet's chain.
@@ -105,8 +126,14 @@ pub(crate) fn chain_of(devnet: &Devnet) -> Result<ChainId> {
 }
 
 fn highest_memory(devnet: &Devnet) -> Result<f64> {
-    let all = validators(devnet).into_iter().map(|(pid, _)| memory::peak(pid));
-    let highest = all.collect::<Result<Vec<_>>>()?.into_iter().max().unwrap_or(0);
+    let all = validators(devnet)
+        .into_iter()
+        .map(|(pid, _)| memory::peak(pid));
+    let highest = all
+        .collect::<Result<Vec<_>>>()?
+        .into_iter()
+        .max()
+        .unwrap_or(0);
     Ok(highest as f64 / f64::from(1 << 20))
 }
 
@@ -116,12 +143,28 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
     let key = KeyFile::load(&devnet.layout().node(&last).join("validator.key"))?;
     devnet.kill(&last.to_string())?;
     let genesis = genesis_of(devnet)?;
-    let some = Load { accounts: ACCOUNTS / 10, count, bytes: RECORD };
+    let some = Load {
+        accounts: ACCOUNTS / 10,
+        count,
+        bytes: RECORD,
+    };
     // Warm up, since the remaining validators may need a view change first.
-    load(devnet, &genesis.id(), Load { count: count / 20, ..some }).await?;
+    load(
+        devnet,
+        &genesis.id(),
+        Load {
+            count: count / 20,
+            ..some
+        },
+    )
+    .await?;
     let without = load(devnet, &genesis.id(), some).await?.rate;
     let left = validators(devnet).len();
-    let victims = genesis.validators.iter().filter(|v| v.key != key.public()).map(|v| v.address.parse());
+    let victims = genesis
+        .validators
+        .iter()
+        .filter(|v| v.key != key.public())
+        .map(|v| v.address.parse());
     let victims = victims.collect::<Result<Vec<_>, _>>()?;
     let (of, by) = (genesis.clone(), key.clone());
     let attack = tokio::spawn(async move { wmall_chain::attack(&of, &by, &victims).await });
@@ -136,7 +179,12 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
         with / without,
         0.7,
     );
-    report.at_most("peak memory of a validator, same run", highest_memory(devnet)?, 512.0, "MiB");
+    report.at_most(
+        "peak memory of a validator, same run",
+        highest_memory(devnet)?,
+        512.0,
+        "MiB",
+    );
     Ok(())
 }
 
@@ -159,7 +207,16 @@ pub(crate) fn signed(chain: &ChainId, key: &KeyFile, nonce: u64, body: Body) -> 
 }
 
 fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
-    signed(chain, key, nonce, Record { topic: "bench".into(), data: vec![nonce as u8; bytes] }.body())
+    signed(
+        chain,
+        key,
+        nonce,
+        Record {
+            topic: "bench".into(),
+            data: vec![nonce as u8; bytes],
+        }
+        .body(),
+    )
 }
 
 /// Submits all calls in order. Transactions rejected because the mempool is full are retried after a short
@@ -201,7 +258,10 @@ async fn probe_latency(
 ) -> Result<Vec<f64>> {
     let (client, key, mut all) = (connect(address).await?, KeyFile::generate()?, Vec::new());
     while !probes.stop.load(Ordering::Relaxed) {
-        let (transaction, started) = (Bytes(record(&chain, &key, all.len() as u64, RECORD)), Instant::now());
+        let (transaction, started) = (
+            Bytes(record(&chain, &key, all.len() as u64, RECORD)),
+            Instant::now(),
+        );
         // Retry while the mempool is full. That wait counts as latency.
         let id = loop {
             let answer = client
@@ -226,10 +286,19 @@ async fn probe_latency(
 pub(crate) async fn load(
     devnet: &Devnet,
     chain: &ChainId,
-    Load { accounts, count, bytes }: Load,
+    Load {
+        accounts,
+        count,
+        bytes,
+    }: Load,
 ) -> Result<Loaded> {
-    let keys = (0..accounts).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?;
-    load_from(devnet, chain, (&keys, count, bytes), |key, nonce| record(chain, key, nonce, bytes)).await
+    let keys = (0..accounts)
+        .map(|_| KeyFile::generate())
+        .collect::<Result<Vec<_>, _>>()?;
+    load_from(devnet, chain, (&keys, count, bytes), |key, nonce| {
+        record(chain, key, nonce, bytes)
+    })
+    .await
 }
 
 /// Submits `count` transactions of about `bytes` bytes from unused `keys`. `make` signs one for a key and a nonce.
@@ -251,7 +320,12 @@ pub(crate) async fn load_from(
         let own_count = count / (all.len() * CALLS);
         let transaction = |n| Bytes(make(own[n % own.len()], (n / own.len()) as u64));
         let transactions: Vec<Bytes> = (0..own_count).map(transaction).collect();
-        calls.push(transactions.chunks(at_once).map(<[Bytes]>::to_vec).collect());
+        calls.push(
+            transactions
+                .chunks(at_once)
+                .map(<[Bytes]>::to_vec)
+                .collect(),
+        );
     }
     let sent = calls.iter().flatten().map(Vec::len).sum::<usize>();
     let reader = connect(all[0].1).await?;
@@ -272,7 +346,10 @@ pub(crate) async fn load_from(
         );
         writers.try_join_next().transpose()?.transpose()?;
         let blocks = reader.blocks(next, AT_ONCE as u32).await?;
-        executed += blocks.iter().map(|block| block.transactions.len()).sum::<usize>();
+        executed += blocks
+            .iter()
+            .map(|block| block.transactions.len())
+            .sum::<usize>();
         next += blocks.len() as u64;
         if blocks.is_empty() {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -286,7 +363,11 @@ pub(crate) async fn load_from(
     let busy = std::array::from_fn(|part| (after[part] - before[part]) / elapsed);
     probes.stop.store(true, Ordering::Relaxed);
     let ordered = median(beside.await??);
-    Ok(Loaded { rate: sent as f64 / elapsed, busy, ordered })
+    Ok(Loaded {
+        rate: sent as f64 / elapsed,
+        busy,
+        ordered,
+    })
 }
 
 /// Returns the median milliseconds until a transaction on an idle chain is ordered, and until it is final.
@@ -297,7 +378,10 @@ async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
         let transaction = record(chain, &key, nonce, RECORD);
         let started = Instant::now();
         let answers = client.submit(vec![Bytes(transaction)]).await?;
-        let id: Hex = answers.first().and_then(|a| a.id).context("the transaction was not accepted")?;
+        let id: Hex = answers
+            .first()
+            .and_then(|a| a.id)
+            .context("the transaction was not accepted")?;
         client.wait(id, Stage::Ordered, 30_000).await?;
         ordered.push(started.elapsed().as_secs_f64() * 1e3);
         client.wait(id, Stage::Final, 30_000).await?;
@@ -310,28 +394,79 @@ async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let chain = chain_of(devnet)?;
     let [ordered, last] = alone(devnet, &chain).await?;
-    report.at_most("time until a transaction is ordered, idle chain (p50)", ordered, 150.0, "ms");
-    report.plain("time until a transaction is final, idle chain (p50)", &format!("{last:.0} ms"), "");
-    report.at_most("same, as a multiple of the time until it is ordered", last / ordered, 20.0, "×");
+    report.at_most(
+        "time until a transaction is ordered, idle chain (p50)",
+        ordered,
+        150.0,
+        "ms",
+    );
+    report.plain(
+        "time until a transaction is final, idle chain (p50)",
+        &format!("{last:.0} ms"),
+        "",
+    );
+    report.at_most(
+        "same, as a multiple of the time until it is ordered",
+        last / ordered,
+        20.0,
+        "×",
+    );
     let (checks, count) = (checks_per_second()?, validators(devnet).len());
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
-    let Loaded { rate, busy, ordered } =
-        load(devnet, &chain, Load { accounts: ACCOUNTS, count: transactions, bytes: RECORD }).await?;
+    let Loaded {
+        rate,
+        busy,
+        ordered,
+    } = load(
+        devnet,
+        &chain,
+        Load {
+            accounts: ACCOUNTS,
+            count: transactions,
+            bytes: RECORD,
+        },
+    )
+    .await?;
     let cores = std::thread::available_parallelism()?.get() as f64;
     // Upper bound on throughput: all validators share this machine, and each verifies every signature.
     let most = checks * cores / count as f64;
     let figure = format!("{rate:.0}/s");
     let what = format!("signed records of 512 B, {count} validators");
     report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.35);
-    let split: Vec<String> = PARTS.iter().zip(busy).map(|(part, busy)| format!("{part} {busy:.2}")).collect();
+    let split: Vec<String> = PARTS
+        .iter()
+        .zip(busy)
+        .map(|(part, busy)| format!("{part} {busy:.2}"))
+        .collect();
     let beside = format!("signatures alone would use {:.2}", rate / most * cores);
-    report.plain(&format!("same, cores used out of {cores}"), &split.join("; "), &beside);
-    report.plain("same, time until ordered (p50)", &format!("{ordered:.0} ms"), "");
-    report.at_most("peak memory of a validator, same run", highest_memory(devnet)?, 512.0, "MiB");
-    let packed = Load { accounts: 100, count: transactions / 20, bytes: PACKED };
+    report.plain(
+        &format!("same, cores used out of {cores}"),
+        &split.join("; "),
+        &beside,
+    );
+    report.plain(
+        "same, time until ordered (p50)",
+        &format!("{ordered:.0} ms"),
+        "",
+    );
+    report.at_most(
+        "peak memory of a validator, same run",
+        highest_memory(devnet)?,
+        512.0,
+        "MiB",
+    );
+    let packed = Load {
+        accounts: 100,
+        count: transactions / 20,
+        bytes: PACKED,
+    };
     let Loaded { rate, ordered, .. } = load(devnet, &chain, packed).await?;
     let records = rate * (PACKED / RECORD) as f64;
     let beside = format!("ordered in {ordered:.0} ms (p50)");
-    report.plain("records of 512 B, 126 per transaction", &format!("{records:.0}/s"), &beside);
+    report.plain(
+        "records of 512 B, 126 per transaction",
+        &format!("{records:.0}/s"),
+        &beside,
+    );
     attacked(devnet, report, transactions / 3).await
 }

@@ -81,7 +81,10 @@ impl Selection {
 
     /// Returns the devnet options for the selected benchmarks.
     fn cluster(&self) -> UpOptions {
-        let mut options = UpOptions { detach: false, ..UpOptions::default() };
+        let mut options = UpOptions {
+            detach: false,
+            ..UpOptions::default()
+        };
         match self.0.as_deref() {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("growth") => {
@@ -95,18 +98,29 @@ impl Selection {
             }
             Some("striped") => options.data = 6,
             Some("ledger" | "opaque" | "transfers" | "points" | "mall") => {
-                options.settings.merchants = if self.is("points") || self.is("mall") { 4 } else { 0 };
+                options.settings.merchants = if self.is("points") || self.is("mall") {
+                    4
+                } else {
+                    0
+                };
                 options.validators = env_or("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // Match the validators that `wmall chain init` creates.
                 options.settings.index_blocks = 0;
             }
             Some("explorer") => {
-                (options.validators, options.explorer, options.settings.segment_blocks) = (4, true, 0);
+                (
+                    options.validators,
+                    options.explorer,
+                    options.settings.segment_blocks,
+                ) = (4, true, 0);
             }
             Some("archive") => {
                 options.validators = 4;
-                (options.settings.segment_blocks, options.settings.snapshot_blocks) = (50, 50);
+                (
+                    options.settings.segment_blocks,
+                    options.settings.snapshot_blocks,
+                ) = (50, 50);
             }
             Some("snapshots" | "recovery") => options.validators = 4,
             Some("backfill") => options.settings.down_grace = backfill::DOWN_GRACE,
@@ -121,16 +135,27 @@ impl Selection {
 fn main() -> Result<()> {
     let which = Selection(std::env::args().nth(1));
     // Exports traces if the environment specifies a collector.
-    wmall_runtime::logging::init(&LogConfig { filter: "off".into(), ..LogConfig::default() });
+    wmall_runtime::logging::init(&LogConfig {
+        filter: "off".into(),
+        ..LogConfig::default()
+    });
     let runtime = Runtime::new()?;
     if which.is(opaque::ROLE) {
         return opaque::validate(
             &runtime,
-            Path::new(&std::env::args().nth(2).context("missing argument: configuration file")?),
+            Path::new(
+                &std::env::args()
+                    .nth(2)
+                    .context("missing argument: configuration file")?,
+            ),
         );
     }
     if which.is(files::ROLE) {
-        return files::fill(Path::new(&std::env::args().nth(2).context("missing argument: directory")?));
+        return files::fill(Path::new(
+            &std::env::args()
+                .nth(2)
+                .context("missing argument: directory")?,
+        ));
     }
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
@@ -144,7 +169,9 @@ fn main() -> Result<()> {
     if which.wants("equity") {
         equity::run(&mut report)?;
     }
-    let needs_peers = ["peers", "batches", "gateway", "ranges", "wan"].iter().any(|name| which.is(name));
+    let needs_peers = ["peers", "batches", "gateway", "ranges", "wan"]
+        .iter()
+        .any(|name| which.is(name));
     anyhow::ensure!(
         cfg!(feature = "peers") || !needs_peers,
         "this build has no clients for other storage systems; run it with `make bench`"
@@ -155,7 +182,11 @@ fn main() -> Result<()> {
     } else if which.is("wan") {
         peers::wan::run(folder.path(), &mut report)?;
     } else if which.is("gateway") {
-        runtime.block_on(peers::gateway::compare(folder.path(), Path::new(&binary), &mut report))?;
+        runtime.block_on(peers::gateway::compare(
+            folder.path(),
+            Path::new(&binary),
+            &mut report,
+        ))?;
     } else if which.is("ranges") {
         runtime.block_on(peers::gateway::ranges_and_listings(
             folder.path(),
@@ -167,16 +198,28 @@ fn main() -> Result<()> {
         older::run(&runtime, folder.path(), Path::new(&binary), &mut report)?;
     }
     if which.is("allowances") {
-        runtime.block_on(business::allowances(folder.path(), Path::new(&binary), &mut report))?;
+        runtime.block_on(business::allowances(
+            folder.path(),
+            Path::new(&binary),
+            &mut report,
+        ))?;
     }
     if which.is("contracts") {
-        runtime.block_on(contracts::run(folder.path(), Path::new(&binary), &mut report))?;
+        runtime.block_on(contracts::run(
+            folder.path(),
+            Path::new(&binary),
+            &mut report,
+        ))?;
     }
     if which.is("export") {
         runtime.block_on(export::run(folder.path(), Path::new(&binary), &mut report))?;
     }
     if which.is("due") {
-        runtime.block_on(business::due(folder.path(), Path::new(&binary), &mut report))?;
+        runtime.block_on(business::due(
+            folder.path(),
+            Path::new(&binary),
+            &mut report,
+        ))?;
     }
 
     if which.is("state") {
@@ -216,7 +259,8 @@ fn main() -> Result<()> {
     .any(|alone| which.is(alone))
     {
         let net = folder.path().join("net");
-        let mut devnet = runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
+        let mut devnet =
+            runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
         let places = (folder.path(), Path::new(&binary));
         let measured = measure(&which, &runtime, &mut devnet, places, &mut report)
             .and_then(|()| measure_long(&which, &runtime, &mut devnet, places, &mut report));
@@ -229,8 +273,13 @@ fn main() -> Result<()> {
 }
 
 fn planning(report: &mut Report) -> Result<()> {
-    let planner::Planner { plan, moves, grades } = planner::run()?;
-    let what = format!("planning {moves} moves after a zone failure, 100 nodes, 65,536 placement groups");
+    let planner::Planner {
+        plan,
+        moves,
+        grades,
+    } = planner::run()?;
+    let what =
+        format!("planning {moves} moves after a zone failure, 100 nodes, 65,536 placement groups");
     report.at_most(&what, plan.as_secs_f64(), 1.0, "s");
     report.at_most(
         "computing redundancy grades after a node failure, same cluster",
@@ -239,7 +288,13 @@ fn planning(report: &mut Report) -> Result<()> {
         "ms",
     );
     let (cut, code) = planner::encode()?;
-    report.ratio("erasure-coding a chunk at 4+2, one core", cut, "Reed-Solomon library alone", code, 0.9);
+    report.ratio(
+        "erasure-coding a chunk at 4+2, one core",
+        cut,
+        "Reed-Solomon library alone",
+        code,
+        0.9,
+    );
     Ok(())
 }
 
@@ -256,8 +311,14 @@ fn measure(
     report: &mut Report,
 ) -> Result<()> {
     if which.is("peers") {
-        report.bytes("put 1 GiB, Wmall Store", runtime.block_on(large::put_rate(devnet, None))?);
-        report.bytes("get 1 GiB, Wmall Store", runtime.block_on(large::get_rate(devnet))?);
+        report.bytes(
+            "put 1 GiB, Wmall Store",
+            runtime.block_on(large::put_rate(devnet, None))?,
+        );
+        report.bytes(
+            "get 1 GiB, Wmall Store",
+            runtime.block_on(large::get_rate(devnet))?,
+        );
     }
     #[cfg(feature = "peers")]
     if which.is("batches") {
@@ -289,33 +350,74 @@ fn measure(
     if which.wants("get") {
         let reference = network::loopback_rate(folder)?;
         let get = runtime.block_on(large::get_rate(devnet))?;
-        report.ratio("get 1 GiB, verified", get, "one QUIC connection", reference, 0.7);
+        report.ratio(
+            "get 1 GiB, verified",
+            get,
+            "one QUIC connection",
+            reference,
+            0.7,
+        );
     }
     if which.wants("small") || which.is("peers") {
         let small = runtime.block_on(small::run(devnet, "small"))?;
         report.rate("put of 16 KiB, 32 clients", &small.puts, 2000.0);
         report.rate("get of 16 KiB, 32 clients", &small.gets, 7500.0);
         let [put, get] = small.switches;
-        report.plain("machine-wide context switches per put; per get", &format!("{put:.1}; {get:.1}"), "");
+        report.plain(
+            "machine-wide context switches per put; per get",
+            &format!("{put:.1}; {get:.1}"),
+            "",
+        );
     }
     if which.wants("flood") {
-        let flood::Goodput { before, during, datagrams } = runtime.block_on(flood::run(devnet))?;
+        let flood::Goodput {
+            before,
+            during,
+            datagrams,
+        } = runtime.block_on(flood::run(devnet))?;
         let figure = format!("{during:.0}/s at {datagrams:.0} hostile datagrams/s");
-        report.share("puts and gets during a flood", figure, format!("{before:.0}/s"), during / before, 0.7);
+        report.share(
+            "puts and gets during a flood",
+            figure,
+            format!("{before:.0}/s"),
+            during / before,
+            0.7,
+        );
     }
     if which.wants("memory") {
         let client = memory::of_client(binary, devnet, folder)?;
         let (metadata, data) = memory::of_nodes(devnet)?;
-        report.at_most("peak memory of a client, put and get of 1 GiB", mib(client), 128.0, "MiB");
-        report.at_most("peak memory of a data node, all of the above", mib(data), 256.0, "MiB");
-        report.at_most("peak memory of a metadata node, all of the above", mib(metadata), 256.0, "MiB");
+        report.at_most(
+            "peak memory of a client, put and get of 1 GiB",
+            mib(client),
+            128.0,
+            "MiB",
+        );
+        report.at_most(
+            "peak memory of a data node, all of the above",
+            mib(data),
+            256.0,
+            "MiB",
+        );
+        report.at_most(
+            "peak memory of a metadata node, all of the above",
+            mib(metadata),
+            256.0,
+            "MiB",
+        );
     }
     // Needs six data nodes, so it runs only when selected by name.
     if which.is("striped") {
         let scheme: wmall_proto::Scheme = "rs:4+2".parse()?;
         let copies = runtime.block_on(large::put_rate(devnet, None))?;
         let shards = runtime.block_on(large::put_rate(devnet, Some(scheme)))?;
-        report.ratio("put 1 GiB with rs:4+2 --ack all", shards, "with 3x", copies, 1.0);
+        report.ratio(
+            "put 1 GiB with rs:4+2 --ack all",
+            shards,
+            "with 3x",
+            copies,
+            1.0,
+        );
     }
     if which.is("upgrade") {
         runtime.block_on(upgrade::run(devnet, report))?;
@@ -328,7 +430,12 @@ fn measure(
         report.rate("gets of 64 KiB before backfill, 4 readers", &b.before, 0.0);
         report.rate("gets of 64 KiB during backfill", &b.during, 0.0);
         let times = b.during.p99.as_secs_f64() / b.before.p99.as_secs_f64();
-        report.at_most("p99 of these gets, ratio of during to before", times, 2.0, "");
+        report.at_most(
+            "p99 of these gets, ratio of during to before",
+            times,
+            2.0,
+            "",
+        );
     }
     Ok(())
 }
@@ -342,7 +449,11 @@ fn measure_long(
     report: &mut Report,
 ) -> Result<()> {
     if which.is("records") {
-        let records::Records { chunks, metadata, data } = runtime.block_on(records::run(devnet))?;
+        let records::Records {
+            chunks,
+            metadata,
+            data,
+        } = runtime.block_on(records::run(devnet))?;
         let what = |node| format!("memory of a {node} node, {chunks} chunk records");
         report.at_most(&what("metadata"), mib(metadata), 256.0, "MiB");
         report.at_most(&what("data"), mib(data), 256.0, "MiB");
@@ -365,7 +476,11 @@ fn measure_long(
         runtime.block_on(search::run(devnet, report))?;
     }
     if which.is("transfers") {
-        runtime.block_on(transfers::run((devnet, which.cluster()), (folder, binary), report))?;
+        runtime.block_on(transfers::run(
+            (devnet, which.cluster()),
+            (folder, binary),
+            report,
+        ))?;
     }
     if which.is("explorer") {
         runtime.block_on(explorer::run(devnet, report))?;
@@ -385,12 +500,32 @@ fn measure_long(
     if which.is("million") {
         let m = runtime.block_on(million::run(devnet))?;
         let count = m.count;
-        report.at_most(&format!("memory of a metadata node, {count} files"), mib(m.metadata), 200.0, "MiB");
+        report.at_most(
+            &format!("memory of a metadata node, {count} files"),
+            mib(m.metadata),
+            200.0,
+            "MiB",
+        );
         report.at_most("same, per file in the second half", m.slope, 60.0, "B");
-        report.at_most(&format!("memory of a data node, {count} pieces"), mib(m.data), 256.0, "MiB");
+        report.at_most(
+            &format!("memory of a data node, {count} pieces"),
+            mib(m.data),
+            256.0,
+            "MiB",
+        );
         let seconds = |d: std::time::Duration| d.as_secs_f64();
-        report.at_most("data node restart time after a clean stop", seconds(m.after_stop), 5.0, "s");
-        report.at_most("data node restart time after SIGKILL", seconds(m.after_kill), 5.0, "s");
+        report.at_most(
+            "data node restart time after a clean stop",
+            seconds(m.after_stop),
+            5.0,
+            "s",
+        );
+        report.at_most(
+            "data node restart time after SIGKILL",
+            seconds(m.after_kill),
+            5.0,
+            "s",
+        );
         report.at_most(
             "time to the first put after SIGKILL of all metadata nodes",
             seconds(m.members_after_kill),
@@ -403,7 +538,10 @@ fn measure_long(
 
 /// Returns the number in environment variable `name`, or `usual` if it is unset or invalid.
 fn env_or(name: &str, usual: u64) -> u64 {
-    std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(usual)
+    std::env::var(name)
+        .ok()
+        .and_then(|n| n.parse().ok())
+        .unwrap_or(usual)
 }
 
 /// Returns the median (the upper one for an even count).

@@ -28,7 +28,11 @@ fn counted(pid: u32, name: &str) -> Result<u64> {
         .lines()
         .find(|l| l.starts_with(name))
         .with_context(|| format!("the process status has no {name} line"))?;
-    let kib: u64 = line.split_whitespace().nth(1).context("the process status line has no value")?.parse()?;
+    let kib: u64 = line
+        .split_whitespace()
+        .nth(1)
+        .context("the process status line has no value")?
+        .parse()?;
     Ok(kib << 10)
 }
 
@@ -59,7 +63,10 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
     let config = devnet.layout().client().display().to_string();
     let (file, out) = (file.display().to_string(), out.display().to_string());
     let (put, cid) = watched(binary, &["--config", &config, "-q", "put", &file])?;
-    let (get, _) = watched(binary, &["--config", &config, "-q", "get", cid.trim(), "-O", &out])?;
+    let (get, _) = watched(
+        binary,
+        &["--config", &config, "-q", "get", cid.trim(), "-O", &out],
+    )?;
     std::fs::remove_file(file)?;
     std::fs::remove_file(out)?;
     Ok(put.max(get))
@@ -67,7 +74,10 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
 
 /// Runs a command to completion while polling its memory. Returns its peak memory in bytes and its stdout.
 pub(crate) fn watched(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
-    let mut child = Command::new(binary).args(args).stdout(Stdio::piped()).spawn()?;
+    let mut child = Command::new(binary)
+        .args(args)
+        .stdout(Stdio::piped())
+        .spawn()?;
     let mut highest = 0;
     while child.try_wait()?.is_none() {
         // The process may have exited since `try_wait`.

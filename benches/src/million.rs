@@ -48,8 +48,12 @@ async fn fill(devnet: &Devnet, Range { start, end }: Range<u64>) -> Result<()> {
         for lane in 0..PARALLEL {
             let store = store.clone();
             running.spawn(async move {
-                for n in (start + client * PARALLEL + lane..end).step_by((CLIENTS * PARALLEL) as usize) {
-                    store.put(&mut content(n).as_slice(), &PutOptions::default()).await?;
+                for n in
+                    (start + client * PARALLEL + lane..end).step_by((CLIENTS * PARALLEL) as usize)
+                {
+                    store
+                        .put(&mut content(n).as_slice(), &PutOptions::default())
+                        .await?;
                 }
                 Ok(())
             });
@@ -78,7 +82,9 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
         putting.spawn(async move {
             for n in (count + lane..count + 20_000).step_by(PARALLEL as usize) {
                 // Some puts may fail when the node is killed.
-                let _ = store.put(&mut content(n).as_slice(), &PutOptions::default()).await;
+                let _ = store
+                    .put(&mut content(n).as_slice(), &PutOptions::default())
+                    .await;
             }
         });
     }
@@ -88,7 +94,15 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
     let after_kill = until_it_serves(devnet, count).await?;
     let (metadata, data) = memory::of_nodes(devnet).map(|(m, d)| (m.max(metadata), d.max(data)))?;
     let members_after_kill = restart_members(devnet).await?;
-    Ok(Million { count, metadata, slope, data, after_stop, after_kill, members_after_kill })
+    Ok(Million {
+        count,
+        metadata,
+        slope,
+        data,
+        after_stop,
+        after_kill,
+        members_after_kill,
+    })
 }
 
 /// Kills and restarts all metadata nodes. Returns the time until a put succeeds.
@@ -99,7 +113,11 @@ async fn restart_members(devnet: &mut Devnet) -> Result<Duration> {
     for member in MEMBERS {
         devnet.start(member, false).await?;
     }
-    devnet.connect().await?.put(&mut content(u64::MAX).as_slice(), &PutOptions::default()).await?;
+    devnet
+        .connect()
+        .await?
+        .put(&mut content(u64::MAX).as_slice(), &PutOptions::default())
+        .await?;
     Ok(started.elapsed())
 }
 
@@ -109,21 +127,43 @@ async fn until_it_serves(devnet: &mut Devnet, count: u64) -> Result<Duration> {
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir)?)?;
     let store = devnet.connect().await?;
     let topology = store.topology();
-    let node = topology.nodes.values().find(|n| n.name.as_str() == NODE).context("no such node")?;
+    let node = topology
+        .nodes
+        .values()
+        .find(|n| n.name.as_str() == NODE)
+        .context("no such node")?;
     let target = Target::data(&node.name, &node.address);
     let pool = *topology.pools.keys().next().context("no pool")?;
     // Pick any chunk whose replica set includes this node.
     let ours = |chunk: &ChunkId| {
         let row = topology.row_of(pool, chunk).map(|(_, row)| row);
-        row.is_some_and(|r| r.slots.iter().any(|d| topology.node_of(*d).map(|n| &n.name) == Some(&node.name)))
+        row.is_some_and(|r| {
+            r.slots
+                .iter()
+                .any(|d| topology.node_of(*d).map(|n| &n.name) == Some(&node.name))
+        })
     };
-    let chunk = (0..count).map(|n| ChunkId::of(&content(n))).find(ours).context("the node holds no piece")?;
+    let chunk = (0..count)
+        .map(|n| ChunkId::of(&content(n)))
+        .find(ours)
+        .context("the node holds no piece")?;
     let started = Instant::now();
     devnet.start(NODE, false).await?;
     loop {
-        let read = ReadRequest { pool, chunk, disk: None, slot: None, offset: 0, length: 64 };
+        let read = ReadRequest {
+            pool,
+            chunk,
+            disk: None,
+            slot: None,
+            offset: 0,
+            length: 64,
+        };
         let read = DataRequest::ReadPiece(read).into();
-        if endpoint.call(&target, &read, Duration::from_millis(300)).await.is_ok() {
+        if endpoint
+            .call(&target, &read, Duration::from_millis(300))
+            .await
+            .is_ok()
+        {
             break;
         }
         anyhow::ensure!(

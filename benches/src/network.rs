@@ -27,7 +27,14 @@ impl Handler for Source {
     async fn handle(&self, call: Incoming) {
         let mut replier = call.replier;
         let length = self.0.len() as u32;
-        if replier.start(Response::Piece { length, piece_length: length }).await.is_ok() {
+        if replier
+            .start(Response::Piece {
+                length,
+                piece_length: length,
+            })
+            .await
+            .is_ok()
+        {
             let _ = replier.write(self.0.clone()).await;
             replier.finish();
         }
@@ -40,8 +47,16 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
     let day = Duration::from_secs(86_400);
     let node = NodeName::new("source")?;
     issuer.issue(&folder.join("source"), Role::Data, &node, day)?;
-    issuer.issue(&folder.join("sink"), Role::Client, &NodeName::new("sink")?, day)?;
-    let (source, sink) = (Identity::load(&folder.join("source"))?, Identity::load(&folder.join("sink"))?);
+    issuer.issue(
+        &folder.join("sink"),
+        Role::Client,
+        &NodeName::new("sink")?,
+        day,
+    )?;
+    let (source, sink) = (
+        Identity::load(&folder.join("source"))?,
+        Identity::load(&folder.join("sink"))?,
+    );
     let (announce, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || -> Result<()> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -49,7 +64,9 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
             let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
             let endpoint = Endpoint::server(any, &source)?;
             announce.send(endpoint.address()?)?;
-            endpoint.serve(Arc::new(Source(Bytes::from(vec![7; MESSAGE])))).await;
+            endpoint
+                .serve(Arc::new(Source(Bytes::from(vec![7; MESSAGE]))))
+                .await;
             Ok(())
         })
     });
@@ -86,7 +103,13 @@ async fn fetch(endpoint: Endpoint, target: Target) -> Result<()> {
         offset: 0,
         length: u32::MAX,
     };
-    let call = endpoint.open(&target, &DataRequest::ReadPiece(read).into(), Duration::from_secs(30)).await?;
+    let call = endpoint
+        .open(
+            &target,
+            &DataRequest::ReadPiece(read).into(),
+            Duration::from_secs(30),
+        )
+        .await?;
     let mut reply = call.finish().await?;
     let mut length = 0;
     while let Some(part) = reply.body.next().await? {

@@ -47,8 +47,15 @@ impl Release {
     }
 
     fn run(&self, args: &[&str]) -> Result<()> {
-        let output = Command::new(&self.binary).args(args).stdin(Stdio::null()).output()?;
-        ensure!(output.status.success(), "wmall {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = Command::new(&self.binary)
+            .args(args)
+            .stdin(Stdio::null())
+            .output()?;
+        ensure!(
+            output.status.success(),
+            "wmall {args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(())
     }
 
@@ -66,17 +73,31 @@ impl Drop for Release {
     }
 }
 
-pub(crate) fn run(runtime: &Runtime, directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+pub(crate) fn run(
+    runtime: &Runtime,
+    directory: &Path,
+    binary: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let old = std::env::var_os("WMALL_OLD_BIN")
         .context("WMALL_OLD_BIN is not set; run `make bench BENCH=older`")?;
-    let releases =
-        [Release::up(old.into(), directory.join("old"))?, Release::up(binary.into(), directory.join("new"))?];
-    let (input, output) =
-        (directory.join("in").display().to_string(), directory.join("out").display().to_string());
+    let releases = [
+        Release::up(old.into(), directory.join("old"))?,
+        Release::up(binary.into(), directory.join("new"))?,
+    ];
+    let (input, output) = (
+        directory.join("in").display().to_string(),
+        directory.join("out").display().to_string(),
+    );
     for (what, rounds, blocks) in [("16 KiB, CLI", CLI_CALLS, 1), ("1 GiB, CLI", RUNS, 1 << 16)] {
         compare(report, what, rounds, |round, release| {
-            let (name, mut file) = (format!("b/{blocks}-{round}"), std::fs::File::create(&input)?);
-            (0..blocks).try_for_each(|block| file.write_all(&small::content(&format!("{name}/{block}"))))?;
+            let (name, mut file) = (
+                format!("b/{blocks}-{round}"),
+                std::fs::File::create(&input)?,
+            );
+            (0..blocks).try_for_each(|block| {
+                file.write_all(&small::content(&format!("{name}/{block}")))
+            })?;
             file.sync_all()?;
             let times = [
                 releases[release].timed(&["put", &input, &name])?,
@@ -89,9 +110,15 @@ pub(crate) fn run(runtime: &Runtime, directory: &Path, binary: &Path, report: &m
     let connect = |release: &Release| {
         anyhow::Ok(runtime.block_on(Client::connect(&ClientConfig::load(&release.config())?))?)
     };
-    let (clients, bucket) = ([connect(&releases[0])?, connect(&releases[1])?], Arc::new("b".parse()?));
+    let (clients, bucket) = (
+        [connect(&releases[0])?, connect(&releases[1])?],
+        Arc::new("b".parse()?),
+    );
     compare(report, "16 KiB, SDK", SDK_CALLS, |round, release| {
-        let (client, begun) = ((clients[release].clone(), Arc::clone(&bucket)), Instant::now());
+        let (client, begun) = (
+            (clients[release].clone(), Arc::clone(&bucket)),
+            Instant::now(),
+        );
         runtime.block_on(small::put(client.clone(), round.to_string()))?;
         let (put, begun) = (begun.elapsed(), Instant::now());
         runtime.block_on(small::get(client, round.to_string()))?;
@@ -114,8 +141,9 @@ fn compare(
         }
     }
     for (i, verb) in ["put", "get"].into_iter().enumerate() {
-        let [old, new] =
-            times.each_ref().map(|times| 1e3 * median(times.iter().map(|time| time[i]).collect()));
+        let [old, new] = times
+            .each_ref()
+            .map(|times| 1e3 * median(times.iter().map(|time| time[i]).collect()));
         report.at_most(
             &format!("{verb} of {what}, p50: {new:.2} ms against {old:.2} ms"),
             100.0 * new / old,

@@ -32,7 +32,10 @@ static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
 pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let config = Config::load(config)?;
-    let under_way = env_or("WMALL_ENVELOPES", COPIES / env_or("WMALL_VALIDATORS", 4).pow(2)) as usize;
+    let under_way = env_or(
+        "WMALL_ENVELOPES",
+        COPIES / env_or("WMALL_VALIDATORS", 4).pow(2),
+    ) as usize;
     runtime.spawn(async move {
         let ended = run_with_opaque_load(config, under_way, |took| {
             ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3)
@@ -48,8 +51,15 @@ pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
 pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     devnet.stop_all();
     let mut validators = Vec::new();
-    for node in devnet.nodes().iter().filter(|node| matches!(node.entry.kind, NodeKind::Validator { .. })) {
-        let config = devnet.layout().node(&node.entry.name).join("validator.toml");
+    for node in devnet
+        .nodes()
+        .iter()
+        .filter(|node| matches!(node.entry.kind, NodeKind::Validator { .. }))
+    {
+        let config = devnet
+            .layout()
+            .node(&node.entry.name)
+            .join("validator.toml");
         validators.push(Child::start(&[ROLE, &config.display().to_string()], &[])?);
     }
     let what = format!(
@@ -58,7 +68,13 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     );
     let mut ordered_within = |time| {
         std::thread::sleep(time);
-        anyhow::Ok(validators.iter_mut().map(Child::ask).collect::<Result<Vec<_>>>()?.concat())
+        anyhow::Ok(
+            validators
+                .iter_mut()
+                .map(Child::ask)
+                .collect::<Result<Vec<_>>>()?
+                .concat(),
+        )
     };
     for _ in 0..WARM_UPS {
         if !ordered_within(WARM_UP)?.is_empty() {
@@ -68,16 +84,25 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let started = Instant::now();
     let times = ordered_within(Duration::from_secs(env_or("WMALL_SECONDS", MEASURED)))?;
     ensure!(!times.is_empty(), "nothing was ordered");
-    let (rate, p50) =
-        ((times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(), median(times));
+    let (rate, p50) = (
+        (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(),
+        median(times),
+    );
     if validators.len() == 4 {
         report.number(&what, rate, 60_000.0, "/s");
-        report.at_most("same, time until in a durable block (p50)", p50, 400.0, "ms");
+        report.at_most(
+            "same, time until in a durable block (p50)",
+            p50,
+            400.0,
+            "ms",
+        );
     } else {
         report.plain(&what, &format!("{rate:.0}/s"), &format!("p50 {p50:.0} ms"));
     }
-    let peaks =
-        validators.iter().map(|validator| memory::peak(validator.pid())).collect::<Result<Vec<_>>>()?;
+    let peaks = validators
+        .iter()
+        .map(|validator| memory::peak(validator.pid()))
+        .collect::<Result<Vec<_>>>()?;
     report.at_most(
         "same, peak memory of a validator",
         mib(peaks.into_iter().max().unwrap_or(0)),

@@ -37,35 +37,59 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let mut nodes = Vec::new();
     for number in 0..NODES {
-        nodes.push(register(&cluster, number).await.with_context(|| format!("node {number}"))?);
+        nodes.push(
+            register(&cluster, number)
+                .await
+                .with_context(|| format!("node {number}"))?,
+        );
     }
     cluster.run(&["pool", "create", "many", "--scheme", "3x", "--pgs", GROUPS]);
     let keys = nodes.iter().flat_map(|node| node.keys.clone()).collect();
     let mut living = JoinSet::new();
-    nodes.into_iter().for_each(|node| drop(living.spawn(node.live())));
+    nodes
+        .into_iter()
+        .for_each(|node| drop(living.spawn(node.live())));
     let is_up = |node: &serde_json::Value| node["state"] == "up";
-    let all_up =
-        |status: &serde_json::Value| status["nodes"].as_array().is_some_and(|all| all.iter().all(is_up));
+    let all_up = |status: &serde_json::Value| {
+        status["nodes"]
+            .as_array()
+            .is_some_and(|all| all.iter().all(is_up))
+    };
     cluster.wait_status("all nodes are up", LIMIT * 2, all_up);
     let config = ClientConfig::load(Path::new(&cluster.config()))?;
     let store = Client::connect(&config).await?;
     let begun = Instant::now();
     let chunks = fill(&cluster, &config, &store, keys).await?;
-    eprintln!("committed {chunks} chunks in {:.0} s", begun.elapsed().as_secs_f64());
+    eprintln!(
+        "committed {chunks} chunks in {:.0} s",
+        begun.elapsed().as_secs_f64()
+    );
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
         let begun = Instant::now();
-        ensure!(store.status().await?.nodes.len() == usize::from(NODES) + 3, "a node is missing");
+        ensure!(
+            store.status().await?.nodes.len() == usize::from(NODES) + 3,
+            "a node is missing"
+        );
         times.push(begun.elapsed());
     }
-    show(report, "cluster status with 100 nodes, as used by the CLI and `top`", times, 100.0);
+    show(
+        report,
+        "cluster status with 100 nodes, as used by the CLI and `top`",
+        times,
+        100.0,
+    );
 
     let ops = cluster.ops("metadata-1");
     let metrics = timed(|| Ok(http_get(&ops, "/metrics")?))?;
     show(report, "metrics scrape, same cluster", metrics, 50.0);
 
     let links = cluster.json(&["dashboard"]);
-    let reader = Reader::sign_in(links[0].as_str().context("`wmall dashboard` printed no link")?);
+    let reader = Reader::sign_in(
+        links[0]
+            .as_str()
+            .context("`wmall dashboard` printed no link")?,
+    );
     let pages = timed(|| Ok(reader.page("/")))?;
     show(report, "dashboard home page, same cluster", pages, 100.0);
     Ok(())
@@ -80,10 +104,24 @@ async fn fill(
 ) -> Result<u64> {
     let topology = store.topology();
     let pools = topology.pools.iter();
-    let pool = pools.max_by_key(|(_, table)| table.rows.len()).map(|(id, _)| *id).context("no pool")?;
-    let member = Target::metadata(&"metadata-1".parse()?, &cluster.address("metadata-1").parse()?);
+    let pool = pools
+        .max_by_key(|(_, table)| table.rows.len())
+        .map(|(id, _)| *id)
+        .context("no pool")?;
+    let member = Target::metadata(
+        &"metadata-1".parse()?,
+        &cluster.address("metadata-1").parse()?,
+    );
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir)?)?;
-    Simulated { endpoint, member, topology, pool, keys }.commit(env_or("WMALL_FILES", 2442)).await?;
+    Simulated {
+        endpoint,
+        member,
+        topology,
+        pool,
+        keys,
+    }
+    .commit(env_or("WMALL_FILES", 2442))
+    .await?;
     Ok(store.status().await?.chunks.total())
 }
 
@@ -99,7 +137,12 @@ fn timed(ask: impl Fn() -> Result<String>) -> Result<Vec<Duration>> {
 
 fn show(report: &mut Report, what: &str, times: Vec<Duration>, wanted_ms: f64) {
     let all = times.iter().sum();
-    report.at_most(&format!("{what}, p50"), Calls::of(times, all).p50.as_secs_f64() * 1e3, wanted_ms, "ms");
+    report.at_most(
+        &format!("{what}, p50"),
+        Calls::of(times, all).p50.as_secs_f64() * 1e3,
+        wanted_ms,
+        "ms",
+    );
 }
 
 /// A simulated data node that sends a healthy heartbeat every second.
@@ -117,7 +160,9 @@ impl Node {
             self.heartbeat.now_ms = wmall_runtime::clock::now_ms();
             let request = MetadataRequest::Heartbeat(self.heartbeat.clone()).into();
             // Ignore a failed heartbeat: the next one follows in a second.
-            if let Ok(Response::Heartbeat(reply)) = self.endpoint.call(&self.member, &request, LIMIT).await {
+            if let Ok(Response::Heartbeat(reply)) =
+                self.endpoint.call(&self.member, &request, LIMIT).await
+            {
                 self.learn(&reply);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -126,8 +171,14 @@ impl Node {
 
     /// Records the version of the cluster map, so that the map is not resent with every heartbeat.
     fn learn(&mut self, reply: &HeartbeatReply) {
-        let whole = reply.topology.topology.as_ref().and_then(|map| map.decode().ok());
-        let version = whole.map(|map| map.version).or(reply.changes.as_ref().map(|changes| changes.version));
+        let whole = reply
+            .topology
+            .topology
+            .as_ref()
+            .and_then(|map| map.decode().ok());
+        let version = whole
+            .map(|map| map.version)
+            .or(reply.changes.as_ref().map(|changes| changes.version));
         self.heartbeat.topology = version.unwrap_or(self.heartbeat.topology);
         self.heartbeat.topology_epoch = reply.feed_epoch;
     }
@@ -140,13 +191,24 @@ fn key_of(number: u16, disk: u8) -> SigningKey {
 
 /// Registers a simulated data node.
 async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
-    let (name, net) = (format!("rack-{number}"), cluster.folder().display().to_string());
+    let (name, net) = (
+        format!("rack-{number}"),
+        cluster.folder().display().to_string(),
+    );
     let identity = cluster.path(&name);
-    let issue = ["cluster", "issue", "--dir", &net, "--role", "data", "--name", &name, "--out", &identity];
-    ensure!(wmall(&issue).status.success(), "cannot issue the node's certificate");
+    let issue = [
+        "cluster", "issue", "--dir", &net, "--role", "data", "--name", &name, "--out", &identity,
+    ];
+    ensure!(
+        wmall(&issue).status.success(),
+        "cannot issue the node's certificate"
+    );
     let endpoint = Endpoint::client(&Identity::load(Path::new(&identity))?)?;
     let disk = |disk: u8| {
-        let own = [number.to_le_bytes()[0], disk].repeat(8).try_into().unwrap_or([0; 16]);
+        let own = [number.to_le_bytes()[0], disk]
+            .repeat(8)
+            .try_into()
+            .unwrap_or([0; 16]);
         let public_key = VerificationKey::from(&key_of(number, disk)).into();
         let name = format!("disk-{disk}").parse()?;
         let incarnation = Incarnation(own);
@@ -168,11 +230,30 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         release: Release::own(),
         disks: (1..=DISKS).map(disk).collect::<Result<_>>()?,
     };
-    let member = Target::metadata(&"metadata-1".parse()?, &cluster.address("metadata-1").parse()?);
-    let incarnations: Vec<Incarnation> = registration.disks.iter().map(|disk| disk.incarnation).collect();
-    let answer = endpoint.call(&member, &MetadataRequest::Register(registration).into(), LIMIT).await?;
-    let Response::Registered(ids) = answer else { anyhow::bail!("unexpected response to the registration") };
-    let keys = ids.iter().map(|disk| disk.id).zip((1..=DISKS).map(|disk| key_of(number, disk))).collect();
+    let member = Target::metadata(
+        &"metadata-1".parse()?,
+        &cluster.address("metadata-1").parse()?,
+    );
+    let incarnations: Vec<Incarnation> = registration
+        .disks
+        .iter()
+        .map(|disk| disk.incarnation)
+        .collect();
+    let answer = endpoint
+        .call(
+            &member,
+            &MetadataRequest::Register(registration).into(),
+            LIMIT,
+        )
+        .await?;
+    let Response::Registered(ids) = answer else {
+        anyhow::bail!("unexpected response to the registration")
+    };
+    let keys = ids
+        .iter()
+        .map(|disk| disk.id)
+        .zip((1..=DISKS).map(|disk| key_of(number, disk)))
+        .collect();
     let beat = |(disk, incarnation): (RegisteredDisk, Incarnation)| DiskHeartbeat {
         disk: disk.id,
         incarnation,
@@ -200,5 +281,10 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         feed: 0,
         feed_epoch: 0,
     };
-    Ok(Node { endpoint, member, heartbeat, keys })
+    Ok(Node {
+        endpoint,
+        member,
+        heartbeat,
+        keys,
+    })
 }

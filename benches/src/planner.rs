@@ -9,8 +9,8 @@ use bytes::Bytes;
 use reed_solomon_erasure::galois_8::ReedSolomon;
 use wmall_manifest::Stripe;
 use wmall_placement::{
-    Budget, Candidate, DiskFact, DiskState, GroupFact, GroupFacts, PieceFact, Policy, SlotFact, Snapshot,
-    plan_repairs, propose_rows, tally,
+    Budget, Candidate, DiskFact, DiskState, GroupFact, GroupFacts, PieceFact, Policy, SlotFact,
+    Snapshot, plan_repairs, propose_rows, tally,
 };
 use wmall_proto::chunk::PieceState;
 use wmall_proto::{DiskId, NodeName, PgId, PoolId, Scheme, ZoneName};
@@ -37,7 +37,12 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
     let candidate = |i: u32| {
         let node = NodeName::new(format!("data-{i}"))?;
         let zone = ZoneName::new(format!("zone-{}", i % ZONES))?;
-        anyhow::Ok(Candidate { disk: DiskId(i + 1), node, zone, weight: 100 })
+        anyhow::Ok(Candidate {
+            disk: DiskId(i + 1),
+            node,
+            zone,
+            weight: 100,
+        })
     };
     let candidates: Vec<Candidate> = (0..NODES).map(candidate).collect::<Result<_>>()?;
     let rows = propose_rows(&candidates, scheme.width(), PG_BITS, 7)?;
@@ -59,7 +64,12 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
         )
     };
     let disks: BTreeMap<DiskId, DiskFact> = candidates.into_iter().map(fact).collect();
-    let slot = |disk| SlotFact { disk, sources: Vec::new(), arriving: false, piece: PieceState::Live };
+    let slot = |disk| SlotFact {
+        disk,
+        sources: Vec::new(),
+        arriving: false,
+        piece: PieceState::Live,
+    };
     let group = |(number, row): (usize, Vec<DiskId>)| GroupFact {
         key: (PoolId(1), PgId(number as u32)),
         row_version: 1,
@@ -68,7 +78,15 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
         slots: row.into_iter().map(slot).collect(),
     };
     let groups = rows.into_iter().enumerate().map(group).collect();
-    Ok((Snapshot { disks, groups, zones: ZONES as usize, now_ms: 1 << 40 }, scheme))
+    Ok((
+        Snapshot {
+            disks,
+            groups,
+            zones: ZONES as usize,
+            now_ms: 1 << 40,
+        },
+        scheme,
+    ))
 }
 
 /// Marks the disks that match `gone` as down, and their pieces as suspect.
@@ -77,7 +95,11 @@ fn lose(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
         (fact.state, fact.down_since_ms) = (DiskState::Down, Some(0));
     }
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
-        if snapshot.disks.get(&slot.disk).is_some_and(|f| f.state == DiskState::Down) {
+        if snapshot
+            .disks
+            .get(&slot.disk)
+            .is_some_and(|f| f.state == DiskState::Down)
+        {
             slot.piece = PieceState::Suspect;
         }
     }
@@ -88,8 +110,15 @@ pub(crate) fn run() -> Result<Planner> {
     let mut zone_lost = whole.clone();
     lose(&mut zone_lost, |c| c.zone.as_str() == "zone-3");
     let (policy, budget) = (
-        Policy { together_ms: 60_000, override_halt: true },
-        Budget { to_disk: 64, from_disk: 64, ..Budget::ALL },
+        Policy {
+            together_ms: 60_000,
+            override_halt: true,
+        },
+        Budget {
+            to_disk: 64,
+            from_disk: 64,
+            ..Budget::ALL
+        },
     );
     let (mut plans, mut moves) = (Vec::new(), 0);
     for _ in 0..RUNS {
@@ -102,7 +131,11 @@ pub(crate) fn run() -> Result<Planner> {
     let facts = |group: &GroupFact| GroupFacts {
         scheme,
         rule_kept: true,
-        row: group.slots.iter().map(|s| PieceFact { state: s.piece }).collect(),
+        row: group
+            .slots
+            .iter()
+            .map(|s| PieceFact { state: s.piece })
+            .collect(),
         chunks: CHUNKS / (1 << PG_BITS),
         ticketed: Vec::new(),
     };
@@ -111,17 +144,26 @@ pub(crate) fn run() -> Result<Planner> {
         let begun = Instant::now();
         let counts = tally(node_lost.groups.iter().map(facts));
         grades.push(begun.elapsed().as_secs_f64());
-        anyhow::ensure!(counts.warning > 0, "the node failure did not degrade any chunk");
+        anyhow::ensure!(
+            counts.warning > 0,
+            "the node failure did not degrade any chunk"
+        );
     }
     let time = |values| Duration::from_secs_f64(median(values));
-    Ok(Planner { plan: time(plans), moves, grades: time(grades) })
+    Ok(Planner {
+        plan: time(plans),
+        moves,
+        grades: time(grades),
+    })
 }
 
 /// Returns the bytes per second of splitting chunks into 4+2 shards, and of the bare Reed-Solomon library on
 /// the same data.
 pub(crate) fn encode() -> Result<(f64, f64)> {
     const TIMES: usize = 200;
-    let chunk: Vec<u8> = (0..CHUNK as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
+    let chunk: Vec<u8> = (0..CHUNK as u32)
+        .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
+        .collect();
     let stripe = Stripe::new("rs:4+2".parse()?)?;
     let code = ReedSolomon::new(4, 2).map_err(|e| anyhow::anyhow!("{e:?}"))?;
     let parts = [Bytes::from(chunk.clone())];
@@ -137,7 +179,8 @@ pub(crate) fn encode() -> Result<(f64, f64)> {
         let mut parity = vec![vec![0u8; CHUNK / 4]; 2];
         let begun = Instant::now();
         for _ in 0..TIMES {
-            code.encode_sep(&data, &mut parity).map_err(|e| anyhow::anyhow!("{e:?}"))?;
+            code.encode_sep(&data, &mut parity)
+                .map_err(|e| anyhow::anyhow!("{e:?}"))?;
             std::hint::black_box(&parity);
         }
         alone.push((CHUNK * TIMES) as f64 / begun.elapsed().as_secs_f64());

@@ -34,7 +34,13 @@ struct Shops<'a> {
 }
 
 fn award(reference: String, to: AccountId, units: u64) -> Entry {
-    Entry { reference, change: Change::Award { customer: Customer::Account(to), units } }
+    Entry {
+        reference,
+        change: Change::Award {
+            customer: Customer::Account(to),
+            units,
+        },
+    }
 }
 
 /// Sends up to 50 transactions of one key concurrently, and checks that they succeed.
@@ -43,39 +49,61 @@ pub(crate) async fn send_all(client: &ChainClient, key: &KeyFile, bodies: &[Body
         let first = client.sign(key, some[0].clone()).await?.unsigned;
         let send = async |(nonce, body): (u64, &Body)| {
             client
-                .send(&key.sign(wmall_ledger::Unsigned { nonce, body: body.clone(), ..first.clone() }))
+                .send(&key.sign(wmall_ledger::Unsigned {
+                    nonce,
+                    body: body.clone(),
+                    ..first.clone()
+                }))
                 .await
         };
         let done = futures_util::future::try_join_all((first.nonce..).zip(some).map(send)).await?;
-        ensure!(done.iter().all(|proven| proven.receipt.code == 0), "a transaction of the setup failed");
+        ensure!(
+            done.iter().all(|proven| proven.receipt.code == 0),
+            "a transaction of the setup failed"
+        );
     }
     Ok(())
 }
 
 impl Shops<'_> {
     async fn supply(&self, merchant: usize) -> Result<u64> {
-        let asset = self.client.points(&self.merchants[merchant].account()).await?.asset;
+        let asset = self
+            .client
+            .points(&self.merchants[merchant].account())
+            .await?
+            .asset;
         Ok(self.client.asset(asset).await?.asset.supply)
     }
 
     /// Returns new keys that each have enough TEA for their transactions.
     async fn customers(&self) -> Result<Vec<KeyFile>> {
-        let (keys, shop) =
-            ((0..KEYS).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?, &self.merchants[0]);
+        let (keys, shop) = (
+            (0..KEYS)
+                .map(|_| KeyFile::generate())
+                .collect::<Result<Vec<_>, _>>()?,
+            &self.merchants[0],
+        );
         for some in keys.chunks(points::MAX_ENTRIES) {
             let units = CONVERTED * (self.count / KEYS + 2) as u64;
-            let entries =
-                Vec::from_iter(some.iter().map(|key| award(key.account().to_string(), key.account(), units)));
-            self.client.record_entries(shop, shop.account(), &entries).await?;
+            let entries = Vec::from_iter(
+                some.iter()
+                    .map(|key| award(key.account().to_string(), key.account(), units)),
+            );
+            self.client
+                .record_entries(shop, shop.account(), &entries)
+                .await?;
         }
         Ok(keys)
     }
 
     async fn rate(&self, keys: &[KeyFile], body: impl Fn(&KeyFile, u64) -> Body) -> Result<f64> {
         let chain = self.client.genesis().id();
-        let rate = load_from(self.devnet, &chain, (keys, self.count, BYTES), |key, nonce| {
-            signed(&chain, key, nonce, body(key, nonce))
-        })
+        let rate = load_from(
+            self.devnet,
+            &chain,
+            (keys, self.count, BYTES),
+            |key, nonce| signed(&chain, key, nonce, body(key, nonce)),
+        )
         .await?
         .rate;
         // Lets the last block become final, so that the caller can read its result.
@@ -91,45 +119,83 @@ impl Shops<'_> {
         };
         let transfers = self
             .rate(&keys, |key, nonce| {
-                assets::Act::Transfer { asset: tea, outputs: vec![(other(key, nonce), 1)] }.body()
+                assets::Act::Transfer {
+                    asset: tea,
+                    outputs: vec![(other(key, nonce), 1)],
+                }
+                .body()
             })
             .await?;
 
-        let tills = (0..KEYS).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?;
-        let staff = || self.merchants.iter().zip(tills.chunks(KEYS / self.merchants.len()));
-        let employer: std::collections::BTreeMap<_, _> =
-            staff().flat_map(|(shop, own)| own.iter().map(|till| (till.public(), shop.account()))).collect();
+        let tills = (0..KEYS)
+            .map(|_| KeyFile::generate())
+            .collect::<Result<Vec<_>, _>>()?;
+        let staff = || {
+            self.merchants
+                .iter()
+                .zip(tills.chunks(KEYS / self.merchants.len()))
+        };
+        let employer: std::collections::BTreeMap<_, _> = staff()
+            .flat_map(|(shop, own)| own.iter().map(|till| (till.public(), shop.account())))
+            .collect();
         let hire = |till: &KeyFile| {
-            members::Act::Delegate { account: till.account(), right: Right::Till, daily_limit: u64::MAX }
-                .body()
+            members::Act::Delegate {
+                account: till.account(),
+                right: Right::Till,
+                daily_limit: u64::MAX,
+            }
+            .body()
         };
         for (shop, own) in staff() {
             send_all(&self.client, shop, &Vec::from_iter(own.iter().map(hire))).await?;
         }
         let before = self.supply(3).await?;
         let awards = self.rate(&tills, |till, nonce| {
-            let entry = award(format!("{:.12}-{nonce}", till.account().to_string()), other(till, nonce), 1);
-            points::Act::Record { merchant: employer[&till.public()], entries: vec![entry] }.body()
+            let entry = award(
+                format!("{:.12}-{nonce}", till.account().to_string()),
+                other(till, nonce),
+                1,
+            );
+            points::Act::Record {
+                merchant: employer[&till.public()],
+                entries: vec![entry],
+            }
+            .body()
         });
         let awards = awards.await?;
-        ensure!(self.supply(3).await? - before > self.count as u64 / 5, "the awards failed");
+        ensure!(
+            self.supply(3).await? - before > self.count as u64 / 5,
+            "the awards failed"
+        );
         for (shop, own) in staff() {
             send_all(
                 &self.client,
                 shop,
-                &Vec::from_iter(
-                    own.iter().map(|till| members::Act::Dismiss { account: till.account() }.body()),
-                ),
+                &Vec::from_iter(own.iter().map(|till| {
+                    members::Act::Dismiss {
+                        account: till.account(),
+                    }
+                    .body()
+                })),
             )
             .await?;
         }
 
         let (keys, before) = (self.customers().await?, self.supply(1).await?);
         let (from, to) = (self.merchants[0].account(), self.merchants[1].account());
-        let convert =
-            exchange::Act::Convert { from, to, units: CONVERTED, limit: 1, reference: String::new() }.body();
+        let convert = exchange::Act::Convert {
+            from,
+            to,
+            units: CONVERTED,
+            limit: 1,
+            reference: String::new(),
+        }
+        .body();
         let conversions = self.rate(&keys, |_, _| convert.clone()).await?;
-        ensure!(self.supply(1).await? - before > self.count as u64 * 9 / 10, "the conversions failed");
+        ensure!(
+            self.supply(1).await? - before > self.count as u64 * 9 / 10,
+            "the conversions failed"
+        );
         Ok([transfers, awards, conversions])
     }
 }
@@ -139,36 +205,71 @@ fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Resul
     let (file, layout) = (folder.join("sales.csv"), devnet.layout());
     let mut out = std::io::BufWriter::new(std::fs::File::create(&file)?);
     writeln!(out, "reference,member,amount")?;
-    (0..rows)
-        .try_for_each(|row| writeln!(out, "{rows}-{row},{},{}.50", row * 7919 % (rows / 5), 1 + row % 90))?;
+    (0..rows).try_for_each(|row| {
+        writeln!(
+            out,
+            "{rows}-{row},{},{}.50",
+            row * 7919 % (rows / 5),
+            1 + row % 90
+        )
+    })?;
     out.flush()?;
-    let [config, file, key] = [layout.client(), file, layout.root().join("accounts/merchant-3.key")]
-        .map(|path| path.display().to_string());
+    let [config, file, key] = [
+        layout.client(),
+        file,
+        layout.root().join("accounts/merchant-3.key"),
+    ]
+    .map(|path| path.display().to_string());
     let started = Instant::now();
     let (peak, said) = memory::watched(
         binary,
-        &["--config", &config, "points", "import", &file, "--per", "1", "--key", &key],
+        &[
+            "--config", &config, "points", "import", &file, "--per", "1", "--key", &key,
+        ],
     )?;
-    ensure!(said.contains(&format!("recorded now: {rows};")), "the import is incomplete: {said}");
+    ensure!(
+        said.contains(&format!("recorded now: {rows};")),
+        "the import is incomplete: {said}"
+    );
     Ok((started.elapsed().as_secs_f64(), peak))
 }
 
 /// Runs the part of the `points` benchmark that needs a chain with four merchants.
-pub(crate) async fn run(devnet: &Devnet, places: (&Path, &Path), report: &mut Report) -> Result<()> {
+pub(crate) async fn run(
+    devnet: &Devnet,
+    places: (&Path, &Path),
+    report: &mut Report,
+) -> Result<()> {
     let config = ClientConfig::load(&devnet.layout().client())?
         .chain
         .context("the client configuration has no chain")?;
-    let merchants =
-        (1..=4).map(|n| KeyFile::load(&devnet.layout().root().join(format!("accounts/merchant-{n}.key"))));
-    let (client, count) =
-        (ChainClient::new(&config, Duration::from_secs(60))?, env_or("WMALL_TRANSACTIONS", 32_000) as usize);
-    let shops = Shops { devnet, client, merchants: merchants.collect::<Result<_, _>>()?, count };
+    let merchants = (1..=4).map(|n| {
+        KeyFile::load(
+            &devnet
+                .layout()
+                .root()
+                .join(format!("accounts/merchant-{n}.key")),
+        )
+    });
+    let (client, count) = (
+        ChainClient::new(&config, Duration::from_secs(60))?,
+        env_or("WMALL_TRANSACTIONS", 32_000) as usize,
+    );
+    let shops = Shops {
+        devnet,
+        client,
+        merchants: merchants.collect::<Result<_, _>>()?,
+        count,
+    };
     let (tea, mut runs) = (shops.client.asset_by_symbol("TEA").await?.id, Vec::new());
     for _ in 0..RUNS {
         runs.push(shops.rates(tea).await?);
     }
     let rate = |kind: usize| median(runs.iter().map(|run| run[kind]).collect());
-    for (kind, what) in [(1, "signed awards by staff keys, 4 validators"), (2, "signed conversions")] {
+    for (kind, what) in [
+        (1, "signed awards by staff keys, 4 validators"),
+        (2, "signed conversions"),
+    ] {
         let ratio = median(runs.iter().map(|run| run[kind] / run[0]).collect());
         report.share(
             what,
@@ -179,7 +280,10 @@ pub(crate) async fn run(devnet: &Devnet, places: (&Path, &Path), report: &mut Re
         );
     }
     let rows = env_or("WMALL_ROWS", 20_000);
-    let (small, large) = (import(devnet, places, rows)?, import(devnet, places, 10 * rows)?);
+    let (small, large) = (
+        import(devnet, places, rows)?,
+        import(devnet, places, 10 * rows)?,
+    );
     for (rows, (seconds, peak)) in [(rows, small), (10 * rows, large)] {
         report.plain(
             &format!("importing {rows} rows"),

@@ -21,16 +21,28 @@ fn rate(started: Instant) -> f64 {
 
 /// Fills a new bucket, and returns the bytes per second.
 async fn upload(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
-    store.create_bucket(bucket.parse()?, Some(&pool.parse()?), Default::default()).await?;
+    store
+        .create_bucket(bucket.parse()?, Some(&pool.parse()?), Default::default())
+        .await?;
     let mut content = vec![0; FILES * FILE_BYTES];
-    blake3::Hasher::new().update(bucket.as_bytes()).finalize_xof().fill(&mut content);
+    blake3::Hasher::new()
+        .update(bucket.as_bytes())
+        .finalize_xof()
+        .fill(&mut content);
     let started = Instant::now();
     let files = stream::iter(content.chunks(FILE_BYTES).enumerate()).map(anyhow::Ok);
     files
         .try_for_each_concurrent(3, async |(number, mut file)| {
             let object = Some((bucket.parse()?, format!("f{number}").parse()?));
             Ok(store
-                .put(&mut file, &PutOptions { object, ack: Ack::All, ..PutOptions::default() })
+                .put(
+                    &mut file,
+                    &PutOptions {
+                        object,
+                        ack: Ack::All,
+                        ..PutOptions::default()
+                    },
+                )
                 .await
                 .map(drop)?)
         })
@@ -66,16 +78,34 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
         upload(&store, &bucket, "hot").await?;
         let before = held(&store).await?;
         let started = Instant::now();
-        let objects = Selection { prefix: "f".into(), older_than_ms: 0 };
-        let to = Destination { pool: "cold".parse()?, bytes_per_second: None };
-        let job = store.start_move(MoveRequest { bucket: bucket.parse()?, objects, to }).await?;
+        let objects = Selection {
+            prefix: "f".into(),
+            older_than_ms: 0,
+        };
+        let to = Destination {
+            pool: "cold".parse()?,
+            bytes_per_second: None,
+        };
+        let job = store
+            .start_move(MoveRequest {
+                bucket: bucket.parse()?,
+                objects,
+                to,
+            })
+            .await?;
         while !store.job(job).await?.job.state.has_ended() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         moved.push(rate(started));
         freed.push((before - held(&store).await?) / (3 * FILES * FILE_BYTES) as f64);
     }
-    report.ratio("move from 3x to rs:4+2", median(moved), "direct upload", median(direct), 0.7);
+    report.ratio(
+        "move from 3x to rs:4+2",
+        median(moved),
+        "direct upload",
+        median(direct),
+        0.7,
+    );
     report.number("space freed", 100.0 * median(freed), 45.0, "%");
     Ok(())
 }

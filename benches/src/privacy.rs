@@ -43,22 +43,39 @@ fn compare(
     pairs: &[[f64; 2]],
     wanted: f64,
 ) {
-    let [without, with] =
-        [0, 1].map(|side| format!("{:.0}{unit}", median(pairs.iter().map(|pair| pair[side]).collect())));
+    let [without, with] = [0, 1].map(|side| {
+        format!(
+            "{:.0}{unit}",
+            median(pairs.iter().map(|pair| pair[side]).collect())
+        )
+    });
     let ratio = median(pairs.iter().map(|[without, with]| with / without).collect());
     report.share(what, with, format!("{reference}: {without}"), ratio, wanted);
 }
 
 /// Returns the rates of a large put and get, and of small puts and gets.
 async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 4]> {
-    let (name, prefix) =
-        (format!("large-{round}").parse::<wmall_proto::ObjectName>()?, PREFIXES[round as usize]);
-    let options = PutOptions { object: Some((bucket.clone(), name.clone())), ..PutOptions::default() };
-    let (clients, mut started) =
-        (vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENTS], Instant::now());
-    let mut per_second =
-        |count: f64| count / std::mem::replace(&mut started, Instant::now()).elapsed().as_secs_f64();
-    store.put(&mut Generated::new(round, LARGE), &options).await?;
+    let (name, prefix) = (
+        format!("large-{round}").parse::<wmall_proto::ObjectName>()?,
+        PREFIXES[round as usize],
+    );
+    let options = PutOptions {
+        object: Some((bucket.clone(), name.clone())),
+        ..PutOptions::default()
+    };
+    let (clients, mut started) = (
+        vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENTS],
+        Instant::now(),
+    );
+    let mut per_second = |count: f64| {
+        count
+            / std::mem::replace(&mut started, Instant::now())
+                .elapsed()
+                .as_secs_f64()
+    };
+    store
+        .put(&mut Generated::new(round, LARGE), &options)
+        .await?;
     let put = per_second(mib(LARGE));
     store
         .get(&Source::Object(bucket.clone(), name), None)
@@ -73,11 +90,17 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
 }
 
 async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
-    let (store, buckets) = (devnet.connect().await?, [BucketName::new("plain")?, BucketName::new("sealed")?]);
+    let (store, buckets) = (
+        devnet.connect().await?,
+        [BucketName::new("plain")?, BucketName::new("sealed")?],
+    );
     for bucket in &buckets {
-        store.create_bucket(bucket.clone(), None, BucketRules::default()).await?;
+        store
+            .create_bucket(bucket.clone(), None, BucketRules::default())
+            .await?;
     }
-    let (owner, _) = ReaderKey::load_or_create(&ClientConfig::load(&devnet.layout().client())?.identity_dir)?;
+    let (owner, _) =
+        ReaderKey::load_or_create(&ClientConfig::load(&devnet.layout().client())?.identity_dir)?;
     store.seal_bucket(&buckets[1], &owner).await?;
     let mut rounds = [[[0.0; 4]; 2]; PAIRS];
     for (round, pair) in rounds.iter_mut().enumerate() {
@@ -92,34 +115,63 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
         ("sealed get of 16 KiB, 32 clients", "/s"),
     ];
     for (kind, (what, unit)) in kinds.into_iter().enumerate() {
-        compare(report, (what, unit, "plain"), &rounds.map(|pair| pair.map(|rates| rates[kind])), 0.8);
+        compare(
+            report,
+            (what, unit, "plain"),
+            &rounds.map(|pair| pair.map(|rates| rates[kind])),
+            0.8,
+        );
     }
     Ok(())
 }
 
 /// Returns the rate at which the main chain or a channel, alone on the machine, orders and archives records.
 async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64> {
-    let mut options = UpOptions { validators: 4, detach: false, ..UpOptions::default() };
+    let mut options = UpOptions {
+        validators: 4,
+        detach: false,
+        ..UpOptions::default()
+    };
     (options.settings.index_blocks, options.settings.channels) = (0, 1);
     let mut devnet = Devnet::up(folder, binary, &options).await?;
-    let (idle, genesis) =
-        if is_channel { ("", "channels/channel-1-genesis") } else { ("channel-1-", "genesis") };
+    let (idle, genesis) = if is_channel {
+        ("", "channels/channel-1-genesis")
+    } else {
+        ("channel-1-", "genesis")
+    };
     (1..=4).try_for_each(|number| devnet.stop(&format!("{idle}validator-{number}")))?;
-    let (chain, started) = (GenesisFiles::new(&folder.join(genesis)).load()?.id(), Instant::now());
-    let work = Load { accounts: crate::ledger::ACCOUNTS, count: 60_000, bytes: crate::ledger::RECORD };
-    let done =
-        async { load(&devnet, &chain, work).await.and(crate::recovery::wait_until_archived(&devnet).await) }
-            .await;
+    let (chain, started) = (
+        GenesisFiles::new(&folder.join(genesis)).load()?.id(),
+        Instant::now(),
+    );
+    let work = Load {
+        accounts: crate::ledger::ACCOUNTS,
+        count: 60_000,
+        bytes: crate::ledger::RECORD,
+    };
+    let done = async {
+        load(&devnet, &chain, work)
+            .await
+            .and(crate::recovery::wait_until_archived(&devnet).await)
+    }
+    .await;
     let rate = work.count as f64 / started.elapsed().as_secs_f64();
     devnet.down()?;
     done.map(|_| rate)
 }
 
 fn range_proofs(report: &mut Report) -> Result<()> {
-    let (chain, owner, mut claims, mut all) =
-        (crate::scale::genesis()?.id(), AccountId([1; 32]), Vec::new(), Vec::new());
+    let (chain, owner, mut claims, mut all) = (
+        crate::scale::genesis()?.id(),
+        AccountId([1; 32]),
+        Vec::new(),
+        Vec::new(),
+    );
     for nonce in 0..PROOFS as u64 {
-        let openings = [nonce, 7].map(|units| Opening { units, seed: wmall_runtime::random::bytes() });
+        let openings = [nonce, 7].map(|units| Opening {
+            units,
+            seed: wmall_runtime::random::bytes(),
+        });
         let commitments = Vec::from(openings.map(|opening| opening.commitment()));
         let output = |commitment: &_| shielded::Output {
             owner,
@@ -127,7 +179,11 @@ fn range_proofs(report: &mut Report) -> Result<()> {
             for_owner: vec![0; shielded::SEALED_BYTES],
             for_auditor: Vec::new(),
         };
-        let (outputs, asset, offset) = (commitments.iter().map(output).collect(), AssetId(0), [0; 32]);
+        let (outputs, asset, offset) = (
+            commitments.iter().map(output).collect(),
+            AssetId(0),
+            [0; 32],
+        );
         let action = shielded::Move {
             asset,
             spend: vec![nonce],
@@ -139,22 +195,35 @@ fn range_proofs(report: &mut Report) -> Result<()> {
             reference: String::new(),
             proof: Vec::new(),
         };
-        let mut unsigned = Unsigned::new(&chain, owner, nonce, 0, shielded::Act::Move(action).body());
+        let mut unsigned =
+            Unsigned::new(&chain, owner, nonce, 0, shielded::Act::Move(action).body());
         add_proof(&mut unsigned, |binding| {
             let proof = amount::prove(binding, &openings, wmall_runtime::random::bytes())?;
-            claims.push(RangeClaim { binding: *binding, commitments, proof: proof.clone() });
+            claims.push(RangeClaim {
+                binding: *binding,
+                commitments,
+                proof: proof.clone(),
+            });
             Ok(proof)
         })?;
         all.push(unsigned);
     }
     let (library, all) = (amount::library_batch(&claims), Vec::from_iter(&all));
-    ensure!(library() && Modules.verify_proofs(&all) == [true; PROOFS], "a proof is invalid");
+    ensure!(
+        library() && Modules.verify_proofs(&all) == [true; PROOFS],
+        "a proof is invalid"
+    );
     let pairs = [(); 3 * PAIRS].map(|()| {
-        [seconds(&library), seconds(|| Modules.verify_proofs(&all))].map(|took| PROOFS as f64 / took)
+        [seconds(&library), seconds(|| Modules.verify_proofs(&all))]
+            .map(|took| PROOFS as f64 / took)
     });
     compare(
         report,
-        ("range proofs of two amounts, verified on one core", "/s", "the library's batch"),
+        (
+            "range proofs of two amounts, verified on one core",
+            "/s",
+            "the library's batch",
+        ),
         &pairs,
         0.8,
     );
@@ -188,17 +257,30 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
         issuer: sender,
         balances: vec![(sender, COUNT)],
     }];
-    let first = wmall_chain_runtime::launch(&genesis, &Sections::new(), &std::collections::BTreeMap::new())?;
+    let first = wmall_chain_runtime::launch(
+        &genesis,
+        &Sections::new(),
+        &std::collections::BTreeMap::new(),
+    )?;
     let state = std::collections::BTreeMap::from_iter(
-        first.into_iter().filter_map(|(key, value)| Some((key, value?))),
+        first
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?))),
     );
     let (body, chain) = (
-        assets::Act::Transfer { asset: AssetId(0), outputs: vec![(AccountId([2; 32]), 1)] }.body(),
+        assets::Act::Transfer {
+            asset: AssetId(0),
+            outputs: vec![(AccountId([2; 32]), 1)],
+        }
+        .body(),
         genesis.id(),
     );
     let transfer = |nonce| Transaction {
         unsigned: Unsigned::new(&chain, sender, nonce, 1, body.clone()),
-        signatures: vec![Signed { key, signature: [0; 64] }],
+        signatures: vec![Signed {
+            key,
+            signature: [0; 64],
+        }],
     };
     let (none, transactions) = (Digest([0; 32]), (0..COUNT).map(transfer).collect());
     let block = Block {
@@ -209,12 +291,19 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
         proposal: none,
         transactions,
     };
-    ensure!(u64::from(execute(&Modules, &state, &block)?.header.count) == COUNT, "a transfer was skipped");
+    ensure!(
+        u64::from(execute(&Modules, &state, &block)?.header.count) == COUNT,
+        "a transfer was skipped"
+    );
     let rate = |runtime: &dyn Runtime| COUNT as f64 / seconds(|| execute(runtime, &state, &block));
     let pairs = [(); 5 * PAIRS].map(|()| [rate(&WithoutProofs), rate(&Modules)]);
     compare(
         report,
-        ("plain transfers executed, one core", "/s", "without the search for proofs"),
+        (
+            "plain transfers executed, one core",
+            "/s",
+            "without the search for proofs",
+        ),
         &pairs,
         0.95,
     );
@@ -233,8 +322,16 @@ pub(crate) async fn run(
     let mut pairs = Vec::new();
     for _ in 0..3 {
         let folder = folder.join("archived");
-        pairs.push([archived(&folder, binary, false).await?, archived(&folder, binary, true).await?]);
+        pairs.push([
+            archived(&folder, binary, false).await?,
+            archived(&folder, binary, true).await?,
+        ]);
     }
-    compare(report, ("signed records of 512 B in a sealed archive", "/s", "plain"), &pairs, 0.8);
+    compare(
+        report,
+        ("signed records of 512 B in a sealed archive", "/s", "plain"),
+        &pairs,
+        0.8,
+    );
     Ok(())
 }

@@ -8,15 +8,26 @@ use wmall_devnet::Devnet;
 /// Returns the user and system CPU seconds of a process or thread, given its directory in `/proc`.
 pub(crate) fn cpu_seconds_of(folder: &Path) -> Option<[f64; 2]> {
     let stat = std::fs::read_to_string(folder.join("stat")).ok()?;
-    let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).flat_map(str::parse::<f64>);
+    let mut ticks = stat
+        .rsplit_once(')')?
+        .1
+        .split_whitespace()
+        .skip(11)
+        .flat_map(str::parse::<f64>);
     Some([ticks.next()? / 100.0, ticks.next()? / 100.0])
 }
 
 /// Returns the total CPU seconds used so far by the nodes and this process.
 pub(crate) fn cpu_seconds_of_all(devnet: &Devnet) -> Result<f64> {
-    let all = devnet.nodes().into_iter().map(|node| node.entry.pid).chain([std::process::id()]);
+    let all = devnet
+        .nodes()
+        .into_iter()
+        .map(|node| node.entry.pid)
+        .chain([std::process::id()]);
     let times = all.map(|pid| cpu_seconds_of(&Path::new("/proc").join(pid.to_string())));
-    times.map(|times| Ok(times.context("a node has exited")?.iter().sum::<f64>())).sum()
+    times
+        .map(|times| Ok(times.context("a node has exited")?.iter().sum::<f64>()))
+        .sum()
 }
 
 /// Returns the number of context switches on the whole machine since boot.

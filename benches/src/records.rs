@@ -23,11 +23,20 @@ pub(crate) struct Records {
 }
 
 pub(crate) async fn run(devnet: &Devnet) -> Result<Records> {
-    let chunks: u64 = std::env::var("WMALL_RECORDS").ok().and_then(|n| n.parse().ok()).unwrap_or(1_000_000);
+    let chunks: u64 = std::env::var("WMALL_RECORDS")
+        .ok()
+        .and_then(|n| n.parse().ok())
+        .unwrap_or(1_000_000);
     let store = devnet.connect().await?;
     let pool: wmall_proto::PoolName = "records".parse()?;
-    store.create_pool(pool.clone(), Scheme::Replicated { copies: 1 }, 10).await?;
-    let options = PutOptions { chunk_size: Some(MIN_CHUNK_SIZE), pool: Some(pool), ..PutOptions::default() };
+    store
+        .create_pool(pool.clone(), Scheme::Replicated { copies: 1 }, 10)
+        .await?;
+    let options = PutOptions {
+        chunk_size: Some(MIN_CHUNK_SIZE),
+        pool: Some(pool),
+        ..PutOptions::default()
+    };
     let mut put = 0;
     while put < chunks {
         let count = (chunks - put).min(MAX_CHUNKS_PER_COMMIT as u64);
@@ -41,5 +50,9 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Records> {
     }
     store.close().await;
     let (metadata, data) = memory::of_nodes(devnet)?;
-    Ok(Records { chunks, metadata, data })
+    Ok(Records {
+        chunks,
+        metadata,
+        data,
+    })
 }

@@ -24,22 +24,34 @@ const BYTES: usize = 1100 << 20;
 const ACCOUNTS: usize = 320;
 
 pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusView> {
-    Ok(connect(validators(devnet)[validator].1).await?.status().await?)
+    Ok(connect(validators(devnet)[validator].1)
+        .await?
+        .status()
+        .await?)
 }
 
 /// Waits until all blocks that are final now have been archived. Returns the height of the last one.
 pub(crate) async fn wait_until_archived(devnet: &Devnet) -> Result<u64> {
     let (end, started) = (status(devnet, 0).await?.final_height, Instant::now());
     while status(devnet, 0).await?.persisted_height < end {
-        ensure!(started.elapsed() < LIMIT, "timed out waiting for the archive to catch up");
+        ensure!(
+            started.elapsed() < LIMIT,
+            "timed out waiting for the archive to catch up"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(end)
 }
 
 pub(crate) async fn segments(store: &Client, chain: &ChainId) -> Result<Vec<ArchiveName>> {
-    let (all, _) =
-        store.list(wmall_archive::long_bucket(chain)?, Kind::Segment.prefix().into(), None, 1000).await?;
+    let (all, _) = store
+        .list(
+            wmall_archive::long_bucket(chain)?,
+            Kind::Segment.prefix().into(),
+            None,
+            1000,
+        )
+        .await?;
     all.iter()
         .map(|entry| {
             entry
@@ -53,10 +65,16 @@ pub(crate) async fn segments(store: &Client, chain: &ChainId) -> Result<Vec<Arch
 
 /// Measures an empty validator fetching and verifying all segments. Alternates with the baseline: plain gets
 /// of the same segments into a file.
-pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
+pub(crate) async fn prove_segments(
+    devnet: &Devnet,
+    folder: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let (store, genesis) = (devnet.connect().await?, genesis_of(devnet)?);
-    let (segments, config) =
-        (segments(&store, &genesis.id()).await?, ClientConfig::load(&devnet.layout().client())?);
+    let (segments, config) = (
+        segments(&store, &genesis.id()).await?,
+        ClientConfig::load(&devnet.layout().client())?,
+    );
     let last = segments.last().context("nothing is archived")?.last;
     let validator = EmptyValidator::new(folder, &genesis).map_err(|e| anyhow!(e))?;
     let (mut got, mut proven, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -64,16 +82,26 @@ pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut 
         let started = Instant::now();
         for name in &segments {
             let mut file = tokio::fs::File::from_std(tempfile::tempfile_in(folder)?);
-            store.get(&Source::File(name.file), None).await?.copy_to(&mut file, None).await?;
+            store
+                .get(&Source::File(name.file), None)
+                .await?
+                .copy_to(&mut file, None)
+                .await?;
         }
         got.push(started.elapsed().as_secs_f64());
         let started = Instant::now();
-        bytes = validator.prove_archive(config.clone(), last).await.map_err(|e| anyhow!(e))?;
+        bytes = validator
+            .prove_archive(config.clone(), last)
+            .await
+            .map_err(|e| anyhow!(e))?;
         proven.push(started.elapsed().as_secs_f64());
     }
     store.close().await;
     let [got, proven] = [got, proven].map(|seconds| bytes as f64 / median(seconds));
-    let what = format!("{:.0} MiB of segments fetched and verified by an empty validator", mib(bytes));
+    let what = format!(
+        "{:.0} MiB of segments fetched and verified by an empty validator",
+        mib(bytes)
+    );
     report.ratio(&what, proven, "plain gets into a file", got, 0.5);
     Ok(())
 }
@@ -86,7 +114,10 @@ pub(crate) async fn wipe_and_recover(devnet: &mut Devnet, end: u64) -> Result<f6
     devnet.start(&name, true).await?;
     // The validator responds to status requests while it catches up.
     while status(devnet, 1).await.map_or(0, |status| status.height) < end {
-        ensure!(started.elapsed() < LIMIT, "timed out waiting for {name} to catch up");
+        ensure!(
+            started.elapsed() < LIMIT,
+            "timed out waiting for {name} to catch up"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(started.elapsed().as_secs_f64())
@@ -95,12 +126,24 @@ pub(crate) async fn wipe_and_recover(devnet: &mut Devnet, end: u64) -> Result<f6
 /// Runs the `recovery` benchmark, with records as large as those of `wmall chain ingest`, and without a
 /// snapshot.
 pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report) -> Result<()> {
-    load(devnet, &chain_of(devnet)?, Load { accounts: ACCOUNTS, count: BYTES / PACKED, bytes: PACKED })
-        .await?;
+    load(
+        devnet,
+        &chain_of(devnet)?,
+        Load {
+            accounts: ACCOUNTS,
+            count: BYTES / PACKED,
+            bytes: PACKED,
+        },
+    )
+    .await?;
     let end = wait_until_archived(devnet).await?;
     prove_segments(devnet, folder, report).await?;
     let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("{end} blocks executed and written to its block log");
-    report.plain("recovery time of a wiped validator", &format!("{seconds:.1} s"), &beside);
+    report.plain(
+        "recovery time of a wiped validator",
+        &format!("{seconds:.1} s"),
+        &beside,
+    );
     Ok(())
 }

@@ -17,7 +17,11 @@ impl Calls {
     pub(crate) fn of(mut times: Vec<Duration>, all: Duration) -> Self {
         times.sort_unstable();
         let at = |q: f64| times[((times.len() - 1) as f64 * q) as usize];
-        Self { per_second: times.len() as f64 / all.as_secs_f64(), p50: at(0.5), p99: at(0.99) }
+        Self {
+            per_second: times.len() as f64 / all.as_secs_f64(),
+            p50: at(0.5),
+            p99: at(0.99),
+        }
     }
 }
 
@@ -27,10 +31,21 @@ impl Report {
     }
 
     /// Adds a throughput in bytes per second, with a baseline and the target ratio `wanted`.
-    pub(crate) fn ratio(&mut self, what: &str, rate: f64, against: &str, reference: f64, wanted: f64) {
+    pub(crate) fn ratio(
+        &mut self,
+        what: &str,
+        rate: f64,
+        against: &str,
+        reference: f64,
+        wanted: f64,
+    ) {
         let gib = |r: f64| r / f64::from(1u32 << 30);
         let ratio = rate / reference;
-        let verdict = if ratio >= wanted { "reached" } else { "falls short" };
+        let verdict = if ratio >= wanted {
+            "reached"
+        } else {
+            "falls short"
+        };
         self.0.push(format!(
             "| {what} | {:.2} GiB/s | {against}: {:.2} GiB/s | {ratio:.2} | {wanted} | {verdict} |",
             gib(rate),
@@ -40,7 +55,11 @@ impl Report {
 
     /// Adds a throughput in bytes per second that has no target, for comparison with other rows.
     pub(crate) fn bytes(&mut self, what: &str, rate: f64) {
-        self.plain(what, &format!("{:.2} GiB/s", rate / f64::from(1u32 << 30)), "");
+        self.plain(
+            what,
+            &format!("{:.2} GiB/s", rate / f64::from(1u32 << 30)),
+            "",
+        );
     }
 
     /// Adds a rate in calls per second, with the target rate `wanted`. Pass 0 for no target.
@@ -51,31 +70,63 @@ impl Report {
         if wanted == 0.0 {
             return self.plain(what, &figure, &times);
         }
-        let verdict = if calls.per_second >= wanted { "reached" } else { "falls short" };
-        self.0.push(format!("| {what} | {figure} | {times} | | {wanted} | {verdict} |"));
+        let verdict = if calls.per_second >= wanted {
+            "reached"
+        } else {
+            "falls short"
+        };
+        self.0.push(format!(
+            "| {what} | {figure} | {times} | | {wanted} | {verdict} |"
+        ));
     }
 
     /// Adds a preformatted result and baseline, with their ratio and the target ratio `wanted`.
-    pub(crate) fn share(&mut self, what: &str, figure: String, reference: String, ratio: f64, wanted: f64) {
-        let verdict = if ratio >= wanted { "reached" } else { "falls short" };
-        self.0.push(format!("| {what} | {figure} | {reference} | {ratio:.2} | {wanted} | {verdict} |"));
+    pub(crate) fn share(
+        &mut self,
+        what: &str,
+        figure: String,
+        reference: String,
+        ratio: f64,
+        wanted: f64,
+    ) {
+        let verdict = if ratio >= wanted {
+            "reached"
+        } else {
+            "falls short"
+        };
+        self.0.push(format!(
+            "| {what} | {figure} | {reference} | {ratio:.2} | {wanted} | {verdict} |"
+        ));
     }
 
     /// Adds a result that must not exceed `wanted`.
     pub(crate) fn at_most(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
-        let verdict = if figure <= wanted { "reached" } else { "falls short" };
-        self.0.push(format!("| {what} | {figure:.1} {unit} | | | at most {wanted} {unit} | {verdict} |"));
+        let verdict = if figure <= wanted {
+            "reached"
+        } else {
+            "falls short"
+        };
+        self.0.push(format!(
+            "| {what} | {figure:.1} {unit} | | | at most {wanted} {unit} | {verdict} |"
+        ));
     }
 
     /// Adds a result that must be at least `wanted`.
     pub(crate) fn number(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
-        let verdict = if figure >= wanted { "reached" } else { "falls short" };
-        self.0.push(format!("| {what} | {figure:.0}{unit} | | | at least {wanted}{unit} | {verdict} |"));
+        let verdict = if figure >= wanted {
+            "reached"
+        } else {
+            "falls short"
+        };
+        self.0.push(format!(
+            "| {what} | {figure:.0}{unit} | | | at least {wanted}{unit} | {verdict} |"
+        ));
     }
 
     /// Adds a result that has no target, with optional text for the reference column.
     pub(crate) fn plain(&mut self, what: &str, figure: &str, beside: &str) {
-        self.0.push(format!("| {what} | {figure} | {beside} | | | |"));
+        self.0
+            .push(format!("| {what} | {figure} | {beside} | | | |"));
     }
 
     pub(crate) fn print(&self) {

@@ -18,14 +18,21 @@ use crate::{env_or, memory, mib, snapshots};
 
 /// Returns a genesis without assets, whose council has one key.
 pub(crate) fn genesis() -> Result<Genesis> {
-    let validator =
-        |n| Ok(FirstValidator { key: KeyFile::generate()?.public(), address: format!("validator-{n}:7500") });
+    let validator = |n| {
+        Ok(FirstValidator {
+            key: KeyFile::generate()?.public(),
+            address: format!("validator-{n}:7500"),
+        })
+    };
     Ok(Genesis {
         version: Genesis::version_for(NEWEST_PROTOCOL),
         parameters: Parameters::default(),
         time: Time(0),
         validators: (1..=4).map(validator).collect::<Result<_>>()?,
-        council: Council { keys: vec![KeyFile::generate()?.public()], threshold: 1 },
+        council: Council {
+            keys: vec![KeyFile::generate()?.public()],
+            threshold: 1,
+        },
         assets: Vec::new(),
         predecessor: None,
         archive: None,
@@ -40,22 +47,48 @@ fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) 
     memory::reset_peak()?;
     let started = Instant::now();
     let files = trial.take().map_err(|error| anyhow!(error))?;
-    let (took, peak) = (started.elapsed().as_secs_f64(), memory::peak(std::process::id())?);
-    let beside = format!("{:.0} MiB, peak memory {:.0} MiB", mib(snapshots::bytes(files.iter())?), mib(peak));
-    report.plain("same, time to take a snapshot", &format!("{took:.1} s"), &beside);
+    let (took, peak) = (
+        started.elapsed().as_secs_f64(),
+        memory::peak(std::process::id())?,
+    );
+    let beside = format!(
+        "{:.0} MiB, peak memory {:.0} MiB",
+        mib(snapshots::bytes(files.iter())?),
+        mib(peak)
+    );
+    report.plain(
+        "same, time to take a snapshot",
+        &format!("{took:.1} s"),
+        &beside,
+    );
     drop(trial);
     Ok(std::fs::remove_dir_all(folder)?)
 }
 
 /// Measures one size, and returns the microseconds per changed key.
 fn measure(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<f64> {
-    let Cost { micros, written, memory, disk, restart, .. } = pages(folder, leaves, key)?;
+    let Cost {
+        micros,
+        written,
+        memory,
+        disk,
+        restart,
+        ..
+    } = pages(folder, leaves, key)?;
     std::fs::remove_dir_all(folder)?;
     let what = format!("time per changed key, {leaves} keys");
-    report.plain(&what, &format!("{micros:.1} µs"), &format!("{written:.0} B written"));
+    report.plain(
+        &what,
+        &format!("{micros:.1} µs"),
+        &format!("{written:.0} B written"),
+    );
     report.at_most("same, memory", mib(memory), 512.0, "MiB");
     report.plain("same, disk", &format!("{:.0} MiB", mib(disk)), "");
-    report.plain("same, time to reopen", &format!("{:.0} ms", restart.as_secs_f64() * 1e3), "");
+    report.plain(
+        "same, time to reopen",
+        &format!("{:.0} ms", restart.as_secs_f64() * 1e3),
+        "",
+    );
     snapshot(folder, genesis, leaves, report)?;
     Ok(micros)
 }

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::mall::{
-    Act, DEFAULT_RETURN_DAYS, Details, Listing, MAX_LISTINGS, Query, Results, Search, Terms, Variant,
+    Act, DEFAULT_RETURN_DAYS, Details, Listing, MAX_LISTINGS, Query, Results, Search, Terms,
+    Variant,
 };
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::Devnet;
@@ -24,13 +25,19 @@ const CATEGORIES: u64 = 40;
 const SEARCHES: u64 = 200;
 
 pub(crate) fn terms() -> Terms {
-    Terms { address_key: [9; 32], address_bucket: String::new(), referral_bps: 500, earn: 0 }
+    Terms {
+        address_key: [9; 32],
+        address_bucket: String::new(),
+        referral_bps: 500,
+        earn: 0,
+    }
 }
 
 /// Returns a word whose frequency is inversely proportional to its number, as in natural text.
 fn word(seed: (u64, u64)) -> String {
     let hash = blake3::hash(format!("{seed:?}").as_bytes());
-    let uniform = f64::from(u16::from_be_bytes([hash.as_bytes()[0], hash.as_bytes()[1]])) / 65_536.0;
+    let uniform =
+        f64::from(u16::from_be_bytes([hash.as_bytes()[0], hash.as_bytes()[1]])) / 65_536.0;
     format!("w{}", VOCABULARY.powf(uniform) as u64)
 }
 
@@ -48,19 +55,34 @@ pub(crate) fn listing(number: u64) -> Listing {
     let (sku, stock) = (details.code.clone(), Some(1_000_000));
     Listing {
         details,
-        variants: vec![Variant { sku, name: String::new(), price: Some(100), limit: None, stock }],
+        variants: vec![Variant {
+            sku,
+            name: String::new(),
+            price: Some(100),
+            limit: None,
+            stock,
+        }],
     }
 }
 
 async fn list(client: &ChainClient, shop: &KeyFile, numbers: Range<u64>) -> Result<()> {
     let (all, merchant) = (Vec::from_iter(numbers.map(listing)), shop.account());
-    let bodies = all.chunks(MAX_LISTINGS).map(|some| Act::List { merchant, products: some.to_vec() }.body());
+    let bodies = all.chunks(MAX_LISTINGS).map(|some| {
+        Act::List {
+            merchant,
+            products: some.to_vec(),
+        }
+        .body()
+    });
     send_all(client, shop, &Vec::from_iter(bodies)).await
 }
 
 /// The kinds of search. Each takes its words from the name of a product, so it has at least one result.
-const KINDS: [(&str, usize, bool); 3] =
-    [("one word", 1, false), ("two words", 2, false), ("a word in a category", 1, true)];
+const KINDS: [(&str, usize, bool); 3] = [
+    ("one word", 1, false),
+    ("two words", 2, false),
+    ("a word in a category", 1, true),
+];
 
 /// Returns for each kind of search its mean time in milliseconds, and its mean number of results.
 async fn measure(client: &ChainClient) -> Result<Vec<(f64, f64)>> {
@@ -70,7 +92,9 @@ async fn measure(client: &ChainClient) -> Result<Vec<(f64, f64)>> {
         for _ in 0..5 {
             let started = Instant::now();
             found = 0;
-            for Details { name, category, .. } in (0..SEARCHES).map(|number| listing(number).details) {
+            for Details { name, category, .. } in
+                (0..SEARCHES).map(|number| listing(number).details)
+            {
                 let search = Search {
                     text: Vec::from_iter(name.split(' ').take(words)).join(" "),
                     category: has_category.then_some(category),
@@ -100,12 +124,24 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     list(&client, &shop, 0..products).await?;
     let small = measure(&client).await?;
     list(&client, &shop, products..10 * products).await?;
-    for ((kind, ..), (small, large)) in KINDS.iter().zip(small.into_iter().zip(measure(&client).await?)) {
+    for ((kind, ..), (small, large)) in KINDS
+        .iter()
+        .zip(small.into_iter().zip(measure(&client).await?))
+    {
         for (count, (millis, found)) in [(products, small), (10 * products, large)] {
             let what = format!("search for {kind}, {count} products");
-            report.plain(&what, &format!("{millis:.2} ms"), &format!("{found:.1} results"));
+            report.plain(
+                &what,
+                &format!("{millis:.2} ms"),
+                &format!("{found:.1} results"),
+            );
         }
-        report.at_most("time for ten times the products", large.0 / small.0, 2.0, "×");
+        report.at_most(
+            "time for ten times the products",
+            large.0 / small.0,
+            2.0,
+            "×",
+        );
     }
     Ok(())
 }

@@ -45,7 +45,8 @@ impl Simulated {
             running.spawn(async move {
                 for number in (lane..files).step_by(AT_ONCE) {
                     let (maker, groups) = (this.clone(), groups.clone());
-                    let commit = tokio::task::spawn_blocking(move || maker.file(number, &groups)).await??;
+                    let commit =
+                        tokio::task::spawn_blocking(move || maker.file(number, &groups)).await??;
                     let request = RequestId::new(now_ms(), random::bytes());
                     let call = MetadataRequest::Commit { request, commit }.into();
                     match this.endpoint.call(&this.member, &call, LIMIT).await? {
@@ -66,12 +67,20 @@ impl Simulated {
 
     /// Builds the commit request for a file whose chunks fall into the given placement groups.
     fn file(&self, number: u64, groups: &[u32]) -> Result<CommitRequest> {
-        let bits = self.topology.pools.get(&self.pool).context("no pool")?.pool.pg_bits;
+        let bits = self
+            .topology
+            .pools
+            .get(&self.pool)
+            .context("no pool")?
+            .pool
+            .pg_bits;
         let upload = UploadId::new(now_ms(), random::bytes());
         // Chunks that are signed as one batch share a placement group, and so the same disks.
         let id = |n: u64| {
             let batch = number * (MAX_CHUNKS_PER_COMMIT / MAX_BATCH) as u64 + n / MAX_BATCH as u64;
-            let mut id = PgId(groups[(batch % groups.len() as u64) as usize]).range(bits).0;
+            let mut id = PgId(groups[(batch % groups.len() as u64) as usize])
+                .range(bits)
+                .0;
             id.0[8..16].copy_from_slice(&number.to_be_bytes());
             id.0[16..24].copy_from_slice(&n.to_be_bytes());
             id
@@ -81,9 +90,15 @@ impl Simulated {
         // The manifest block is placed by its hash. Vary a chunk ID until the block lands on simulated disks.
         let (file, block) = loop {
             let manifest = Manifest::new(size, MIN_CHUNK_SIZE, ids.clone())?;
-            let block = manifest.root_block(Vec::new()).context("the file has no manifest block")?;
+            let block = manifest
+                .root_block(Vec::new())
+                .context("the file has no manifest block")?;
             let named = ChunkId::of(&block);
-            if self.topology.row_of(self.pool, &named).is_some_and(|(_, row)| self.is_ours(row)) {
+            if self
+                .topology
+                .row_of(self.pool, &named)
+                .is_some_and(|(_, row)| self.is_ours(row))
+            {
                 break (manifest.id(), (named, u32::try_from(block.len())?));
             }
             ids[0].0[31] += 1;
@@ -111,11 +126,23 @@ impl Simulated {
     }
 
     /// Signs receipts from every disk of the replica set, for chunks of one placement group.
-    fn with_receipts(&self, upload: UploadId, chunks: &[(ChunkId, u32)]) -> Result<Vec<ChunkCommit>> {
-        let (_, row) = self.topology.row_of(self.pool, &chunks[0].0).context("no replica set")?;
+    fn with_receipts(
+        &self,
+        upload: UploadId,
+        chunks: &[(ChunkId, u32)],
+    ) -> Result<Vec<ChunkCommit>> {
+        let (_, row) = self
+            .topology
+            .row_of(self.pool, &chunks[0].0)
+            .context("no replica set")?;
         let mut receipts: Vec<Vec<ReceiptProof>> = vec![Vec::new(); chunks.len()];
         for (slot, disk) in (0..).zip(&row.slots) {
-            let incarnation = self.topology.disks.get(disk).context("no disk")?.incarnation;
+            let incarnation = self
+                .topology
+                .disks
+                .get(disk)
+                .context("no disk")?
+                .incarnation;
             let promise = |&(chunk, length): &(ChunkId, u32)| Receipt {
                 disk: *disk,
                 incarnation,
@@ -129,7 +156,10 @@ impl Simulated {
             };
             let promises: Vec<Receipt> = chunks.iter().map(promise).collect();
             let signed = sign_together(&promises, &self.endpoint.cluster(), &self.keys[disk]);
-            receipts.iter_mut().zip(signed).for_each(|(all, signed)| all.push(signed.into_proof()));
+            receipts
+                .iter_mut()
+                .zip(signed)
+                .for_each(|(all, signed)| all.push(signed.into_proof()));
         }
         let commit = |(&(id, length), receipts)| ChunkCommit {
             id,

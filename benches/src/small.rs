@@ -45,11 +45,15 @@ pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
         let before = cpu_seconds_of_all(devnet)?;
         turn += 1;
         let count = match turn {
-            1 => runtime.block_on(each(&clients, "warm", (WARM, FILES), put)).map(|_| WARM)?,
-            2 => runtime.block_on(each(&clients, "file", (FILES, FILES), put)).map(|_| FILES)?,
-            _ => {
-                runtime.block_on(each(&clients, "file", (FILES * GETS, FILES), get)).map(|_| FILES * GETS)?
-            }
+            1 => runtime
+                .block_on(each(&clients, "warm", (WARM, FILES), put))
+                .map(|_| WARM)?,
+            2 => runtime
+                .block_on(each(&clients, "file", (FILES, FILES), put))
+                .map(|_| FILES)?,
+            _ => runtime
+                .block_on(each(&clients, "file", (FILES * GETS, FILES), get))
+                .map(|_| FILES * GETS)?,
         };
         Ok(vec![count as f64 / (cpu_seconds_of_all(devnet)? - before)])
     })
@@ -61,14 +65,21 @@ async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<Bucke
     devnet
         .connect()
         .await?
-        .create_bucket(bucket.clone(), None, wmall_proto::pool::BucketRules::default())
+        .create_bucket(
+            bucket.clone(),
+            None,
+            wmall_proto::pool::BucketRules::default(),
+        )
         .await?;
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
         clients.push(devnet.connect().await?);
     }
     let bucket = Arc::new(bucket);
-    Ok(clients.into_iter().map(|client| (client, bucket.clone())).collect())
+    Ok(clients
+        .into_iter()
+        .map(|client| (client, bucket.clone()))
+        .collect())
 }
 
 /// Measures 32 clients putting all files and then getting them.
@@ -88,27 +99,42 @@ where
     let between = switches()?;
     let gets = each(clients, "file", (FILES * GETS, FILES), get).await?;
     let (of_puts, of_gets) = ((between - at_first) as f64, (switches()? - between) as f64);
-    Ok(Small { puts, gets, switches: [of_puts / FILES as f64, of_gets / (FILES * GETS) as f64] })
+    Ok(Small {
+        puts,
+        gets,
+        switches: [of_puts / FILES as f64, of_gets / (FILES * GETS) as f64],
+    })
 }
 
 /// Returns the content of a file, which is unique to its name and incompressible.
 pub(crate) fn content(name: &str) -> Vec<u8> {
     let mut content = vec![0u8; SIZE];
-    blake3::Hasher::new().update(name.as_bytes()).finalize_xof().fill(&mut content);
+    blake3::Hasher::new()
+        .update(name.as_bytes())
+        .finalize_xof()
+        .fill(&mut content);
     content
 }
 
 pub(crate) async fn put((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
     let content = content(&format!("{bucket}/{name}"));
     let object = Some(((*bucket).clone(), ObjectName::new(name)?));
-    let options = PutOptions { object, ..PutOptions::default() };
-    store.put(&mut content.as_slice(), &options).instrument(wmall_traces::begin("put")).await?;
+    let options = PutOptions {
+        object,
+        ..PutOptions::default()
+    };
+    store
+        .put(&mut content.as_slice(), &options)
+        .instrument(wmall_traces::begin("put"))
+        .await?;
     Ok(())
 }
 
 pub(crate) async fn get((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
     let source = Source::Object((*bucket).clone(), ObjectName::new(name)?);
-    fetch(store, source).instrument(wmall_traces::begin("get")).await
+    fetch(store, source)
+        .instrument(wmall_traces::begin("get"))
+        .await
 }
 
 async fn fetch(store: Client, source: Source) -> Result<()> {

@@ -25,21 +25,31 @@ const CHANGED: usize = 100;
 
 /// Generates the leaves of a state in key order. With `is_second`, some values differ.
 pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, Vec<u8>)> {
-    let mut keys: Vec<Key> = (0..count).map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes()).collect();
+    let mut keys: Vec<Key> = (0..count)
+        .map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes())
+        .collect();
     keys.sort_unstable();
     let changed = keys.len() / CHANGED;
     keys.into_iter().enumerate().map(move |(n, key)| {
         let is_changed = is_second && n % (CHANGED / 10) == 0 && n / (CHANGED / 10) < changed;
-        (key, [&key[..], &[u8::from(is_changed); VALUE - 32]].concat())
+        (
+            key,
+            [&key[..], &[u8::from(is_changed); VALUE - 32]].concat(),
+        )
     })
 }
 
 async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
     let client = devnet.connect().await?;
-    let options = PutOptions { ack: Ack::Quorum, ..PutOptions::default() };
+    let options = PutOptions {
+        ack: Ack::Quorum,
+        ..PutOptions::default()
+    };
     let started = Instant::now();
     for (_, path) in files {
-        client.put(&mut tokio::fs::File::open(path).await?, &options).await?;
+        client
+            .put(&mut tokio::fs::File::open(path).await?, &options)
+            .await?;
     }
     let took = started.elapsed().as_secs_f64();
     client.close().await;
@@ -47,15 +57,22 @@ async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
 }
 
 pub(crate) fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> {
-    files.map(|(_, path)| Ok(std::fs::metadata(path)?.len())).sum()
+    files
+        .map(|(_, path)| Ok(std::fs::metadata(path)?.len()))
+        .sum()
 }
 
 /// Runs the `snapshots` benchmark.
 pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
     let count = env_or("WMALL_LEAVES", 1_000_000);
     let config = ClientConfig::load(&devnet.layout().client())?;
-    let genesis =
-        GenesisFiles::new(&config.chain.context("the client configuration has no chain")?.genesis).load()?;
+    let genesis = GenesisFiles::new(
+        &config
+            .chain
+            .context("the client configuration has no chain")?
+            .genesis,
+    )
+    .load()?;
     let failed = |error: Box<dyn std::error::Error + Send + Sync>| anyhow!(error);
     let trial = SnapshotTrial::new(&folder.join("first"), genesis.clone(), leaves(count, false));
     let trial = trial.map_err(failed)?;
@@ -65,18 +82,32 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     let size = bytes(first.iter())?;
     let sent = put(devnet, &first).await?;
     let rate = |seconds: f64| mib(size) / seconds;
-    let what = format!("snapshot of {count} leaves, {:.0} MiB, taken and uploaded", mib(size));
+    let what = format!(
+        "snapshot of {count} leaves, {:.0} MiB, taken and uploaded",
+        mib(size)
+    );
     let figure = format!("{:.0} MiB/s", rate(took + sent));
-    report.share(&what, figure, format!("upload alone: {:.0} MiB/s", rate(sent)), sent / (took + sent), 0.5);
+    report.share(
+        &what,
+        figure,
+        format!("upload alone: {:.0} MiB/s", rate(sent)),
+        sent / (took + sent),
+        0.5,
+    );
 
     let started = Instant::now();
     trial.restore(&folder.join("restored")).map_err(failed)?;
     let restored = count as f64 / started.elapsed().as_secs_f64();
-    report.plain("leaves restored and verified", &format!("{restored:.0}/s"), "");
+    report.plain(
+        "leaves restored and verified",
+        &format!("{restored:.0}/s"),
+        "",
+    );
     drop(trial);
     std::fs::remove_dir_all(folder.join("restored"))?;
 
-    let second = SnapshotTrial::new(&folder.join("second"), genesis, leaves(count, true)).map_err(failed)?;
+    let second =
+        SnapshotTrial::new(&folder.join("second"), genesis, leaves(count, true)).map_err(failed)?;
     let files = second.take().map_err(failed)?;
     let known: BTreeSet<FileId> = first.iter().map(|(file, _)| *file).collect();
     let new = bytes(files.iter().filter(|(file, _)| !known.contains(file)))?;

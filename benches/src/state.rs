@@ -25,7 +25,9 @@ struct Disk(Buffered<LsmStore>);
 
 impl Pages for Disk {
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
-        self.0.get(&encode(id)).map_err(|e| StateError(e.to_string()))
+        self.0
+            .get(&encode(id))
+            .map_err(|e| StateError(e.to_string()))
     }
 }
 
@@ -103,7 +105,9 @@ fn size_of_directory(directory: &Path) -> Result<u64> {
         found if found.is_dir() => size_of_directory(&entry.path()),
         found => Ok(found.len()),
     };
-    std::fs::read_dir(directory)?.map(|entry| size(entry?)).sum()
+    std::fs::read_dir(directory)?
+        .map(|entry| size(entry?))
+        .sum()
 }
 
 /// Fills a state with `leaves` keys, and measures updates of it.
@@ -115,7 +119,10 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         let pages = update(&Cached(&upper, &disk), &writes)?.pages;
         upper.note(&pages);
         let bytes = pages.values().flatten().map(Vec::len).sum();
-        let changes: Changes = pages.into_iter().map(|(id, page)| (encode(&id), page)).collect();
+        let changes: Changes = pages
+            .into_iter()
+            .map(|(id, page)| (encode(&id), page))
+            .collect();
         disk.0.apply_owned(changes)?;
         Ok(bytes)
     };
@@ -138,8 +145,18 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     let size = size_of_directory(folder)?;
     let started = Instant::now();
     let disk = Disk(Buffered::write_back(LsmStore::open(folder)?));
-    ensure!(update(&disk, &Writes::new())?.root == root, "the state root changed after a restart");
-    Ok(Cost { micros, bytes: bytes as f64 / count, written, memory, disk: size, restart: started.elapsed() })
+    ensure!(
+        update(&disk, &Writes::new())?.root == root,
+        "the state root changed after a restart"
+    );
+    Ok(Cost {
+        micros,
+        bytes: bytes as f64 / count,
+        written,
+        memory,
+        disk: size,
+        restart: started.elapsed(),
+    })
 }
 
 /// Measures an in-memory Jellyfish Merkle tree (the `jmt` crate) with the same keys and hash function.
@@ -171,8 +188,9 @@ fn jellyfish(leaves: u64) -> Result<f64> {
     let tree = JellyfishMerkleTree::<'_, _, Blake3>::new(&store);
     let mut version = 0;
     let mut change = |keys: &mut dyn Iterator<Item = Key>| -> Result<()> {
-        let values: BTreeMap<Key, Option<Vec<u8>>> =
-            keys.map(|key| (key, Some(vec![version as u8; VALUE]))).collect();
+        let values: BTreeMap<Key, Option<Vec<u8>>> = keys
+            .map(|key| (key, Some(vec![version as u8; VALUE])))
+            .collect();
         let values = values.into_iter().map(|(key, value)| (KeyHash(key), value));
         let (_, batch) = tree.put_value_set(values, version)?;
         store.write_tree_update_batch(batch)?;
@@ -193,7 +211,14 @@ fn jellyfish(leaves: u64) -> Result<f64> {
 /// Runs the `state` benchmark.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let leaves = env_or("WMALL_LEAVES", 1_000_000);
-    let Cost { micros, bytes, written, memory, restart, .. } = pages(&folder.join("state"), leaves, key)?;
+    let Cost {
+        micros,
+        bytes,
+        written,
+        memory,
+        restart,
+        ..
+    } = pages(&folder.join("state"), leaves, key)?;
     let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
     let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");
     report.at_most(&what, micros, 8.0, "µs");
@@ -204,13 +229,23 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
         &format!("{written:.0} B written"),
     );
     report.plain("same, memory", &format!("{:.0} MiB", mib(memory)), "");
-    report.plain("time to reopen the state", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
+    report.plain(
+        "time to reopen the state",
+        &format!("{:.1} ms", restart.as_secs_f64() * 1e3),
+        "",
+    );
     // The Jellyfish tree is held entirely in memory, and a larger one would not fit.
     #[cfg(feature = "peers")]
     if leaves <= 10_000_000 {
         let other = jellyfish(leaves)?;
         let what = "time per changed key, compared with an in-memory Jellyfish Merkle tree";
-        report.share(what, format!("{micros:.1} µs"), format!("{other:.1} µs"), other / micros, 2.0);
+        report.share(
+            what,
+            format!("{micros:.1} µs"),
+            format!("{other:.1} µs"),
+            other / micros,
+            2.0,
+        );
     }
     Ok(())
 }

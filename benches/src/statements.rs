@@ -31,7 +31,13 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         .body()
     };
     let mut setup = vec![
-        (council, reserve::Act::Open { symbol: "POINT".into() }.body()),
+        (
+            council,
+            reserve::Act::Open {
+                symbol: "POINT".into(),
+            }
+            .body(),
+        ),
         (council, admit(&gateway, Role::Gateway)),
     ];
     for (number, key) in (0..MERCHANTS).map(|number| (number, key(number))) {
@@ -40,19 +46,38 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             (council, admit(&key, Role::Merchant)),
             (
                 gateway,
-                reserve::Act::Attest { to: merchant, units: 2 * DEPOSIT, reference: number.to_string() }
-                    .body(),
+                reserve::Act::Attest {
+                    to: merchant,
+                    units: 2 * DEPOSIT,
+                    reference: number.to_string(),
+                }
+                .body(),
             ),
-            (key, settlement::Act::Deposit { merchant, units: DEPOSIT, reference: String::new() }.body()),
+            (
+                key,
+                settlement::Act::Deposit {
+                    merchant,
+                    units: DEPOSIT,
+                    reference: String::new(),
+                }
+                .body(),
+            ),
         ]);
     }
-    setup.chunks(BLOCK).try_for_each(|actions| ledger.run(actions).map(drop))?;
+    setup
+        .chunks(BLOCK)
+        .try_for_each(|actions| ledger.run(actions).map(drop))?;
     let transfer = |number| assets::Act::Transfer {
         asset: AssetId(0),
         outputs: vec![(AccountId::of(&key(number + 1)), 1)],
     };
-    let transfers = Vec::from_iter((0..BLOCK as u64).map(|number| (key(number), transfer(number).body())));
-    let quiet = median((0..9).map(|_| Ok(ledger.run(&transfers)?.0)).collect::<Result<_>>()?);
+    let transfers =
+        Vec::from_iter((0..BLOCK as u64).map(|number| (key(number), transfer(number).body())));
+    let quiet = median(
+        (0..9)
+            .map(|_| Ok(ledger.run(&transfers)?.0))
+            .collect::<Result<_>>()?,
+    );
     ledger.now += PERIOD_MS;
     let (mut closed, mut times) = (0, Vec::new());
     while closed < MERCHANTS as usize {
@@ -68,6 +93,10 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     );
     let (slowest, busy) = (times.iter().copied().fold(0.0, f64::max), median(times));
     let beside = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
-    report.plain("same, execution time per block (p50)", &format!("{busy:.1} ms"), &beside);
+    report.plain(
+        "same, execution time per block (p50)",
+        &format!("{busy:.1} ms"),
+        &beside,
+    );
     Ok(())
 }

@@ -13,7 +13,12 @@ use crate::small::content;
 const COUNTS: [usize; 2] = [10_000, 100_000];
 const FILE_BYTES: usize = 2 << 10;
 
-pub(crate) fn run(devnet: &Devnet, directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+pub(crate) fn run(
+    devnet: &Devnet,
+    directory: &Path,
+    binary: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let config = devnet.layout().client().display().to_string();
     let wmall = |args: &[&str]| {
         let begun = Instant::now();
@@ -23,7 +28,10 @@ pub(crate) fn run(devnet: &Devnet, directory: &Path, binary: &Path, report: &mut
     wmall(&["bucket", "create", "sync"])?;
     let (mut seconds, mut peak) = (Vec::new(), 0);
     for count in COUNTS {
-        let (source, remote) = (directory.join(format!("source-{count}")), format!("sync/{count}/"));
+        let (source, remote) = (
+            directory.join(format!("source-{count}")),
+            format!("sync/{count}/"),
+        );
         std::fs::create_dir(&source)?;
         for n in 0..count {
             std::fs::write(
@@ -44,10 +52,16 @@ pub(crate) fn run(devnet: &Devnet, directory: &Path, binary: &Path, report: &mut
             wmall(&["sync", &source, &remote])?,
             wmall(&["sync", &remote, &copy])?,
         ];
-        peak = passes.iter().map(|(_, memory)| *memory).fold(peak, u64::max);
+        peak = passes
+            .iter()
+            .map(|(_, memory)| *memory)
+            .fold(peak, u64::max);
         seconds.push(passes.map(|(seconds, _)| seconds));
     }
-    for (i, pass) in ["upload", "without changes", "download"].into_iter().enumerate() {
+    for (i, pass) in ["upload", "without changes", "download"]
+        .into_iter()
+        .enumerate()
+    {
         let (few, many) = (seconds[0][i], seconds[1][i]);
         report.at_most(
             &format!("sync, {pass}: 100,000 files ({many:.1} s) against 10,000 ({few:.2} s)"),
@@ -56,6 +70,11 @@ pub(crate) fn run(devnet: &Devnet, directory: &Path, binary: &Path, report: &mut
             "times",
         );
     }
-    report.at_most("peak memory of `wmall sync`", crate::mib(peak), 256.0, "MiB");
+    report.at_most(
+        "peak memory of `wmall sync`",
+        crate::mib(peak),
+        256.0,
+        "MiB",
+    );
     Ok(())
 }

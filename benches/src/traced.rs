@@ -41,10 +41,16 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     let collector = Collector::start();
     let (mut off, mut few): ([Vec<_>; 2], [Vec<_>; 2]) = Default::default();
     for _ in 0..env_or("WMALL_RUNS", ROUNDS).max(2) {
-        let mut clusters = [warm(&[("OTEL_SDK_DISABLED", "true")])?, warm(&[])?, traced("0.01", &collector)?];
+        let mut clusters = [
+            warm(&[("OTEL_SDK_DISABLED", "true")])?,
+            warm(&[])?,
+            traced("0.01", &collector)?,
+        ];
         for (off, few) in off.iter_mut().zip(&mut few) {
             let [without, with_off, with_few] = std::thread::scope(|scope| {
-                let asking = clusters.each_mut().map(|cluster| scope.spawn(|| cluster.ask()));
+                let asking = clusters
+                    .each_mut()
+                    .map(|cluster| scope.spawn(|| cluster.ask()));
                 asking.map(|thread| thread.join().unwrap())
             });
             let without = without?[0];
@@ -59,7 +65,11 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     let collector = Collector::start();
     let mut all = traced("1", &collector)?;
     for call in CALLS {
-        report.plain(&format!("{call}, all traced"), &format!("{:.0} per CPU second", all.ask()?[0]), "");
+        report.plain(
+            &format!("{call}, all traced"),
+            &format!("{:.0} per CPU second", all.ask()?[0]),
+            "",
+        );
     }
     drop(all);
     steps(&collector.spans(), report);
@@ -68,7 +78,10 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
 
 /// Reports the mean of the per-round ratios, plus or minus two standard errors.
 fn compare(what: &str, rounds: &[(f64, f64)], wanted: f64, report: &mut Report) {
-    let (ratios, count) = (rounds.iter().map(|(with, without)| with / without), rounds.len() as f64);
+    let (ratios, count) = (
+        rounds.iter().map(|(with, without)| with / without),
+        rounds.len() as f64,
+    );
     let mean = ratios.clone().sum::<f64>() / count;
     let variance = ratios.map(|ratio| (ratio - mean).powi(2)).sum::<f64>() / (count - 1.0);
     let figure = format!("{mean:.3} ± {:.3}", 2.0 * (variance / count).sqrt());
@@ -85,13 +98,21 @@ fn compare(what: &str, rounds: &[(f64, f64)], wanted: f64, report: &mut Report) 
 /// Reports the latency of each step of a put and of a get, by kind of process.
 fn steps(spans: &[Span], report: &mut Report) {
     let first = |span: &&Span| span.parent.is_empty();
-    let traces: BTreeMap<&str, &str> =
-        spans.iter().filter(first).map(|span| (&span.trace[..], &span.name[..])).collect();
+    let traces: BTreeMap<&str, &str> = spans
+        .iter()
+        .filter(first)
+        .map(|span| (&span.trace[..], &span.name[..]))
+        .collect();
     let mut times: BTreeMap<(&str, &str, &str), Vec<u64>> = BTreeMap::new();
     for span in spans {
-        let kind = span.process.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
+        let kind = span
+            .process
+            .trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
         if let Some(trace) = traces.get(&span.trace[..]) {
-            times.entry((trace, kind, &span.name)).or_default().push(span.nanos);
+            times
+                .entry((trace, kind, &span.name))
+                .or_default()
+                .push(span.nanos);
         }
     }
     for ((trace, kind, name), mut all) in times {
@@ -99,6 +120,10 @@ fn steps(spans: &[Span], report: &mut Report) {
         let ms = |q: f64| all[((all.len() - 1) as f64 * q) as usize] as f64 / 1e6;
         let (p50, p99) = (ms(0.5), ms(0.99));
         let figure = format!("p50 {p50:.1} ms, p99 {p99:.1} ms");
-        report.plain(&format!("{trace}: {name}, {kind}"), &figure, &format!("{} spans", all.len()));
+        report.plain(
+            &format!("{trace}: {name}, {kind}"),
+            &figure,
+            &format!("{} spans", all.len()),
+        );
     }
 }

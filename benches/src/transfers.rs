@@ -23,23 +23,54 @@ const BYTES: usize = 256;
 /// Funds new accounts, lets them pay each other, and returns the transfers per second. `shop` gets every tenth payment.
 pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>) -> Result<f64> {
     let config = ClientConfig::load(&devnet.layout().client())?;
-    let config = config.chain.context("the client configuration has no chain")?;
-    let (client, chain) = (ChainClient::new(&config, Duration::from_secs(60))?, chain_of(devnet)?);
+    let config = config
+        .chain
+        .context("the client configuration has no chain")?;
+    let (client, chain) = (
+        ChainClient::new(&config, Duration::from_secs(60))?,
+        chain_of(devnet)?,
+    );
     let operator = KeyFile::load(&devnet.layout().root().join("accounts/operator.key"))?;
-    let keys = (0..ACCOUNTS).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?;
+    let keys = (0..ACCOUNTS)
+        .map(|_| KeyFile::generate())
+        .collect::<Result<Vec<_>, _>>()?;
     let units = count.div_ceil(ACCOUNTS) as u64 + 1;
     for some in keys.chunks(MAX_OUTPUTS) {
         let outputs = some.iter().map(|key| (key.account(), units)).collect();
-        let code = client.act(&operator, Act::Transfer { asset: ASSET, outputs }.body()).await?.receipt.code;
+        let code = client
+            .act(
+                &operator,
+                Act::Transfer {
+                    asset: ASSET,
+                    outputs,
+                }
+                .body(),
+            )
+            .await?
+            .receipt
+            .code;
         ensure!(code == 0, "funding the accounts failed with code {code}");
     }
     let transfer = |key: &KeyFile, nonce: u64| {
         let [low, high, ..] = key.public();
         let at = usize::from(u16::from_le_bytes([low, high])) + nonce as usize;
-        let payee = shop.filter(|_| at.is_multiple_of(10)).unwrap_or_else(|| keys[at % ACCOUNTS].account());
-        signed(&chain, key, nonce, Act::Transfer { asset: ASSET, outputs: vec![(payee, 1)] }.body())
+        let payee = shop
+            .filter(|_| at.is_multiple_of(10))
+            .unwrap_or_else(|| keys[at % ACCOUNTS].account());
+        signed(
+            &chain,
+            key,
+            nonce,
+            Act::Transfer {
+                asset: ASSET,
+                outputs: vec![(payee, 1)],
+            }
+            .body(),
+        )
     };
-    Ok(load_from(devnet, &chain, (&keys, count, BYTES), transfer).await?.rate)
+    Ok(load_from(devnet, &chain, (&keys, count, BYTES), transfer)
+        .await?
+        .rate)
 }
 
 async fn compare([old, new]: [&Devnet; 2], report: &mut Report) -> Result<()> {
@@ -50,7 +81,13 @@ async fn compare([old, new]: [&Devnet; 2], report: &mut Report) -> Result<()> {
     let [old, new] = [0, 1].map(|side| median(pairs.iter().map(|pair| pair[side]).collect()));
     let ratio = median(pairs.iter().map(|[old, new]| new / old).collect());
     let (figure, reference) = (format!("{new:.0}/s"), format!("protocol 1: {old:.0}/s"));
-    report.share("signed transfers under protocol 2, 4 validators", figure, reference, ratio, 0.85);
+    report.share(
+        "signed transfers under protocol 2, 4 validators",
+        figure,
+        reference,
+        ratio,
+        0.85,
+    );
     Ok(())
 }
 

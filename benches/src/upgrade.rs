@@ -18,7 +18,11 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
     let again = readers(devnet).await?;
-    let names: Vec<String> = devnet.nodes().into_iter().map(|node| node.entry.name.to_string()).collect();
+    let names: Vec<String> = devnet
+        .nodes()
+        .into_iter()
+        .map(|node| node.entry.name.to_string())
+        .collect();
     let replacing = async {
         for name in &names {
             devnet.stop(name)?;
@@ -35,6 +39,11 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     report.rate("gets of 64 KiB before the upgrade, 4 readers", &before, 0.0);
     report.rate("gets of 64 KiB during a rolling upgrade", &during, 0.0);
     let times = during.p99.as_secs_f64() / before.p99.as_secs_f64();
-    report.at_most("p99 of these gets, ratio of during to before", times, 3.0, "");
+    report.at_most(
+        "p99 of these gets, ratio of during to before",
+        times,
+        3.0,
+        "",
+    );
     Ok(())
 }

@@ -24,7 +24,11 @@ pub(crate) struct Clock(Mutex<Reading>);
 impl Clock {
     /// Creates a clock set to the current wall-clock time.
     pub(crate) fn new() -> Self {
-        Self(Mutex::new(Reading { at: Instant::now(), time_ms: wmall_runtime::clock::now_ms(), rest_ms: 0 }))
+        Self(Mutex::new(Reading {
+            at: Instant::now(),
+            time_ms: wmall_runtime::clock::now_ms(),
+            rest_ms: 0,
+        }))
     }
 
     /// Returns the time in milliseconds since the Unix epoch. It never decreases.
@@ -65,13 +69,26 @@ mod tests {
     #[test]
     fn a_wall_clock_that_jumps_is_followed_slowly_however_often_it_is_read() {
         let start = Instant::now();
-        for (jump, every_ms) in [(3_600_000i64, 1), (3_600_000, 1000), (-3_600_000, 1), (-3_600_000, 1000)] {
-            let mut clock = Reading { at: start, time_ms: 10_000_000, rest_ms: 0 };
+        for (jump, every_ms) in [
+            (3_600_000i64, 1),
+            (3_600_000, 1000),
+            (-3_600_000, 1),
+            (-3_600_000, 1000),
+        ] {
+            let mut clock = Reading {
+                at: start,
+                time_ms: 10_000_000,
+                rest_ms: 0,
+            };
             let mut last = clock.time_ms;
             for passed in (every_ms..=1_000_000u64).step_by(every_ms as usize) {
                 let wall = (10_000_000 + passed as i64 + jump) as u64;
                 let now = clock.read(start + Duration::from_millis(passed), wall);
-                assert!((now - last).abs_diff(every_ms) <= every_ms.div_ceil(SLEW), "{}", now - last);
+                assert!(
+                    (now - last).abs_diff(every_ms) <= every_ms.div_ceil(SLEW),
+                    "{}",
+                    now - last
+                );
                 last = now;
             }
             let towards = last as i64 - 11_000_000;

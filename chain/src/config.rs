@@ -148,10 +148,15 @@ impl Config {
         }
         for access in raw.rpc.iter_mut().filter_map(|rpc| rpc.access.as_mut()) {
             let files = [&mut access.certificate, &mut access.key, &mut access.tokens];
-            files.into_iter().for_each(|relative| config::beside(path, relative));
+            files
+                .into_iter()
+                .for_each(|relative| config::beside(path, relative));
         }
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
-        raw.validate().map_err(|why| ConfigError::Invalid { path: path.display().to_string(), why })
+        raw.validate().map_err(|why| ConfigError::Invalid {
+            path: path.display().to_string(),
+            why,
+        })
     }
 }
 
@@ -190,7 +195,10 @@ impl RawConfig {
         if self.pool_transactions == 0 {
             return Err("`pool_transactions` is 0, so every transaction would be rejected".into());
         }
-        let mut dialled = self.advertise.iter().chain(self.moved.iter().map(|moved| &moved.address));
+        let mut dialled = self
+            .advertise
+            .iter()
+            .chain(self.moved.iter().map(|moved| &moved.address));
         if let Some(address) = dialled.find(|address| !address.can_be_dialled()) {
             return Err(format!(
                 "no validator can connect to {address}; `advertise` and `moved` need an address that other \
@@ -198,11 +206,16 @@ impl RawConfig {
             ));
         }
         let is_origin = |origin: &&String| {
-            let host = origin.strip_prefix("https://").or(origin.strip_prefix("http://"));
+            let host = origin
+                .strip_prefix("https://")
+                .or(origin.strip_prefix("http://"));
             host.is_some_and(|host| !host.is_empty() && !host.contains(['/', '*', ' ']))
         };
-        if let Some(origin) =
-            self.rpc.iter().flat_map(|rpc| &rpc.allowed_origins).find(|origin| !is_origin(origin))
+        if let Some(origin) = self
+            .rpc
+            .iter()
+            .flat_map(|rpc| &rpc.allowed_origins)
+            .find(|origin| !is_origin(origin))
         {
             return Err(format!(
                 "{origin:?} in `rpc.allowed_origins` is not SCHEME://HOST[:PORT], without a path or `*`"
@@ -231,11 +244,18 @@ mod tests {
             std::fs::write(&path, format!("name = 'v'\nlisten = '[::]:7600'\n{more}")).unwrap();
             Config::load(&path)
         };
-        let ops = load("[ops]\nlisten = '127.0.0.1:7601'\ntoken = 'token'").unwrap().raw.ops.unwrap();
+        let ops = load("[ops]\nlisten = '127.0.0.1:7601'\ntoken = 'token'")
+            .unwrap()
+            .raw
+            .ops
+            .unwrap();
         assert_eq!(ops.token, Some(directory.path().join("token")));
         assert!(load("advertise = 'v.example:7600'").is_ok());
         assert!(
-            load("advertise = '[::]:7600'").unwrap_err().to_string().contains("no validator can connect to")
+            load("advertise = '[::]:7600'")
+                .unwrap_err()
+                .to_string()
+                .contains("no validator can connect to")
         );
     }
 }

@@ -87,10 +87,14 @@ pub enum RunError {
     #[error("cannot load the files of `[rpc.access]`: {0}")]
     Access(String),
     /// The chain has an archive, but the configuration does not set `archive`.
-    #[error("this chain archives its blocks in a store, but the configuration does not set `archive`")]
+    #[error(
+        "this chain archives its blocks in a store, but the configuration does not set `archive`"
+    )]
     NoStore,
     /// The configuration sets `archive`, but the chain has no archive.
-    #[error("the configuration sets `archive`, but this chain's genesis does not enable an archive")]
+    #[error(
+        "the configuration sets `archive`, but this chain's genesis does not enable an archive"
+    )]
     NoArchive,
     /// The client configuration for the archive's store is unusable.
     #[error("cannot load the client configuration for the archive: {0}")]
@@ -128,9 +132,9 @@ impl RunError {
                  them, and pass that height; see CHAIN_STOPPED and CHAIN_FORKED in docs/runbook.md",
             ),
             Self::Folder(FolderError::Locked(_)) => Some("stop the running validator first"),
-            Self::Folders(_) => {
-                Some("if this is a new validator, create its data directory with `wmall validator init`")
-            }
+            Self::Folders(_) => Some(
+                "if this is a new validator, create its data directory with `wmall validator init`",
+            ),
             _ => None,
         }
     }

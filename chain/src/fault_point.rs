@@ -35,7 +35,10 @@ impl FaultPoint {
     /// Exits the process if a test selected this fault point.
     pub(crate) fn reach(self) {
         #[cfg(feature = "testing")]
-        if FATAL.get().is_some_and(|point| *point == format!("{self:?}")) {
+        if FATAL
+            .get()
+            .is_some_and(|point| *point == format!("{self:?}"))
+        {
             eprintln!("aborted at {self:?}");
             std::process::exit(1);
         }

@@ -12,8 +12,12 @@ pub(crate) fn verify_in_parallel(all: &[&Unsigned]) -> Vec<bool> {
     let mut shares = all.chunks(all.len().div_ceil(cores).max(1));
     let own = shares.next().unwrap_or_default();
     thread::scope(|scope| {
-        let spawn =
-            |share| (share, thread::Builder::new().spawn_scoped(scope, move || Modules.verify_proofs(share)));
+        let spawn = |share| {
+            (
+                share,
+                thread::Builder::new().spawn_scoped(scope, move || Modules.verify_proofs(share)),
+            )
+        };
         let others: Vec<_> = shares.map(spawn).collect();
         let mut results = Modules.verify_proofs(own);
         for (share, spawned) in others {

@@ -45,27 +45,47 @@ struct BatchChecker(Mutex<batch::Verifier>);
 
 impl Checker for BatchChecker {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &wmall_rbft::Signature) -> bool {
-        let item = (VerificationKeyBytes::from(*key), Signature::from_bytes(signature), bytes);
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).queue(item);
+        let item = (
+            VerificationKeyBytes::from(*key),
+            Signature::from_bytes(signature),
+            bytes,
+        );
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .queue(item);
         true
     }
 }
 
 impl BatchChecker {
     fn verify_all(self) -> bool {
-        self.0.into_inner().unwrap_or_else(PoisonError::into_inner).verify(OsRng).is_ok()
+        self.0
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
+            .verify(OsRng)
+            .is_ok()
     }
 }
 
 /// Decodes transactions, and runs all checks that do not need the state. Returns a result for each.
-pub(crate) fn check_each<B: AsRef<[u8]>>(chain: &ChainId, all: &[B]) -> Vec<Result<Transaction, Rejected>> {
+pub(crate) fn check_each<B: AsRef<[u8]>>(
+    chain: &ChainId,
+    all: &[B],
+) -> Vec<Result<Transaction, Rejected>> {
     let together = BatchChecker::default();
     let check = |checker: &dyn Checker| -> Vec<_> {
-        all.iter().map(|bytes| Transaction::check(bytes.as_ref(), chain, checker)).collect()
+        all.iter()
+            .map(|bytes| Transaction::check(bytes.as_ref(), chain, checker))
+            .collect()
     };
     let checked = check(&together);
     // If batch verification fails, verify one by one to find the bad signatures.
-    if together.verify_all() { checked } else { check(&Zip215) }
+    if together.verify_all() {
+        checked
+    } else {
+        check(&Zip215)
+    }
 }
 
 #[cfg(test)]
@@ -93,8 +113,19 @@ mod tests {
     #[test]
     fn batch_and_single_verification_both_follow_zip_215() {
         let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());
-        let body = Body { module: 2, payload: vec![1] };
-        let sign = |nonce| key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body.clone()));
+        let body = Body {
+            module: 2,
+            payload: vec![1],
+        };
+        let sign = |nonce| {
+            key.sign(Unsigned::new(
+                &chain,
+                key.account(),
+                nonce,
+                1000,
+                body.clone(),
+            ))
+        };
         let mut all = [sign(0), sign(1), sign(2)];
         let identity = std::array::from_fn(|at| u8::from(at == 0));
         all[1].unsigned.sender = wmall_ledger::AccountId::of(&identity);
@@ -102,7 +133,10 @@ mod tests {
         all[1].signatures[0].signature = std::array::from_fn(|at| u8::from(at == 0));
         let good = |all: &[Transaction]| -> Vec<bool> {
             let bytes: Vec<_> = all.iter().map(encode).collect();
-            check_each(&chain, &bytes).iter().map(Result::is_ok).collect()
+            check_each(&chain, &bytes)
+                .iter()
+                .map(Result::is_ok)
+                .collect()
         };
         assert_eq!(good(&all), [true, true, true], "together");
         all[2].signatures[0].signature[40] ^= 1;
@@ -112,8 +146,19 @@ mod tests {
     #[test]
     fn a_bad_signature_is_found_among_good_ones() {
         let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());
-        let body = Body { module: 2, payload: vec![1] };
-        let sign = |nonce| key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body.clone()));
+        let body = Body {
+            module: 2,
+            payload: vec![1],
+        };
+        let sign = |nonce| {
+            key.sign(Unsigned::new(
+                &chain,
+                key.account(),
+                nonce,
+                1000,
+                body.clone(),
+            ))
+        };
         let mut all: Vec<Transaction> = (0..5).map(sign).collect();
         let bytes = |all: &[Transaction]| all.iter().map(encode).collect::<Vec<_>>();
         assert!(check_each(&chain, &bytes(&all)).iter().all(Result::is_ok));

@@ -17,12 +17,20 @@ pub(crate) fn blocking<T: Send + 'static>(
 }
 
 /// Like [`blocking`], on the threads of another runtime.
-#[expect(clippy::expect_used, reason = "the task returns the value that is boxed here")]
+#[expect(
+    clippy::expect_used,
+    reason = "the task returns the value that is boxed here"
+)]
 pub(crate) fn blocking_on<T: Send + 'static>(
     runtime: Handle,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = Result<T, JoinError>> {
     let work: Work = Box::new(|| Box::new(work()));
     let task = runtime.spawn_blocking(work);
-    async { Ok(*task.await?.downcast().expect("the result has the type of the work")) }
+    async {
+        Ok(*task
+            .await?
+            .downcast()
+            .expect("the result has the type of the work"))
+    }
 }

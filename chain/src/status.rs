@@ -38,7 +38,10 @@ pub(crate) struct ConsensusStatus {
 
 impl ConsensusStatus {
     pub(crate) fn report(&self) -> ConsensusReport {
-        self.report.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.report
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     pub(crate) fn publish(&self, report: ConsensusReport) {
@@ -72,6 +75,7 @@ impl ConsensusStatus {
 
     /// Sets or clears the height that the validator must reach before it votes.
     pub(crate) fn set_adopting(&self, height: Option<Sequence>) {
-        self.adopting.store(height.map_or(0, |height| height.0), Ordering::Relaxed);
+        self.adopting
+            .store(height.map_or(0, |height| height.0), Ordering::Relaxed);
     }
 }

@@ -29,7 +29,11 @@ const PATIENCE: Duration = Duration::from_millis(50);
 
 fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
     if let Ok(value) = decode::<T>(bytes) {
-        assert_eq!(encode(&value), bytes, "a value must have exactly one encoding");
+        assert_eq!(
+            encode(&value),
+            bytes,
+            "a value must have exactly one encoding"
+        );
     }
 }
 
@@ -37,7 +41,11 @@ fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
 /// decoded value encodes to different bytes.
 pub fn read_any_frame(bytes: &[u8]) {
     if let Ok(transactions) = read_batch(bytes) {
-        assert_eq!(join_batch(&transactions), bytes, "a batch must have exactly one encoding");
+        assert_eq!(
+            join_batch(&transactions),
+            bytes,
+            "a batch must have exactly one encoding"
+        );
     }
     reads::<Hello>(bytes);
     reads::<Request>(bytes);
@@ -54,19 +62,31 @@ pub struct Interface {
 impl Interface {
     /// Creates a validator for `genesis` in an empty directory.
     pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()?;
         let _inside = runtime.enter();
-        let methods = EmptyValidator::new(directory, genesis)?.api.into_rpc().into();
+        let methods = EmptyValidator::new(directory, genesis)?
+            .api
+            .into_rpc()
+            .into();
         Ok(Self { methods, runtime })
     }
 
     /// Sends arbitrary bytes as a JSON-RPC call. Panics if the response has neither a result nor an error.
     pub fn answer(&self, call: &[u8]) {
-        let Ok(text) = std::str::from_utf8(call) else { return };
-        let asked = async { tokio::time::timeout(PATIENCE, self.methods.raw_json_request(text, 1)).await };
+        let Ok(text) = std::str::from_utf8(call) else {
+            return;
+        };
+        let asked =
+            async { tokio::time::timeout(PATIENCE, self.methods.raw_json_request(text, 1)).await };
         if let Ok(Ok((answer, _))) = self.runtime.block_on(asked) {
             let answer: serde_json::Value = serde_json::from_str(answer.get()).unwrap_or_default();
-            assert!(answer.get("result").is_some() || answer.get("error").is_some(), "{answer}");
+            assert!(
+                answer.get("result").is_some() || answer.get("error").is_some(),
+                "{answer}"
+            );
         }
     }
 }

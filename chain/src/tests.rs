@@ -11,8 +11,8 @@ use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use wmall_chain_api::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, Bytes, ChainApiClient, ChainFile, CouncilEntry,
-    GenesisFiles, Hex, KeyFile, PlaceView, Stage, StatusView, Subject,
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, Bytes, ChainApiClient, ChainFile,
+    CouncilEntry, GenesisFiles, Hex, KeyFile, PlaceView, Stage, StatusView, Subject,
 };
 use wmall_chain_runtime::council;
 use wmall_chain_runtime::records::Record;
@@ -101,12 +101,18 @@ fn first_chain(user: &KeyFile) -> ChainFile {
         predecessor: None,
         time_ms: wmall_runtime::clock::now_ms(),
         parameters: (&Parameters::default()).into(),
-        council: CouncilEntry { threshold: 1, keys: vec![Hex(user.public())] },
+        council: CouncilEntry {
+            threshold: 1,
+            keys: vec![Hex(user.public())],
+        },
         assets: vec![AssetEntry {
             name: "points".into(),
             decimals: 0,
             issuer: user.account().into(),
-            balances: vec![BalanceEntry { account: user.account().into(), units: 1_000_000 }],
+            balances: vec![BalanceEntry {
+                account: user.account().into(),
+                units: 1_000_000,
+            }],
         }],
     }
 }
@@ -127,16 +133,34 @@ impl Chain {
         let archive = file.archive;
         files.create(&file).unwrap();
         let store = root.path().join("store.toml");
-        let client = ClientConfig::new("no-identity".into(), vec!["metadata-1=127.0.0.1:1".parse().unwrap()]);
+        let client = ClientConfig::new(
+            "no-identity".into(),
+            vec!["metadata-1=127.0.0.1:1".parse().unwrap()],
+        );
         std::fs::write(&store, client.to_text().unwrap()).unwrap();
         let mut configs: Vec<Config> = (0..validators).map(|i| configure(root.path(), i)).collect();
         for config in &mut configs {
             config.raw.archive = (archive != ArchiveEntry::None).then(|| store.clone());
-            files.add(&KeyFile::load(&config.raw.key).unwrap(), &config.raw.listen.to_string()).unwrap();
+            files
+                .add(
+                    &KeyFile::load(&config.raw.key).unwrap(),
+                    &config.raw.listen.to_string(),
+                )
+                .unwrap();
         }
         let genesis = files.load().unwrap();
-        let (running, disks) = (configs.iter().map(|_| None).collect(), vec![None; validators]);
-        Self { disks, root, genesis, user, configs, running }
+        let (running, disks) = (
+            configs.iter().map(|_| None).collect(),
+            vec![None; validators],
+        );
+        Self {
+            disks,
+            root,
+            genesis,
+            user,
+            configs,
+            running,
+        }
     }
 
     /// Adds a node that is not in the validator set, and returns its number.
@@ -152,9 +176,14 @@ impl Chain {
 
     /// Lists a node as a follower at all validators, from their next start on.
     fn allow(&mut self, follower: usize) {
-        let allow = vec![Hex(KeyFile::load(&self.configs[follower].raw.key).unwrap().public())];
+        let allow = vec![Hex(KeyFile::load(&self.configs[follower].raw.key)
+            .unwrap()
+            .public())];
         for config in &mut self.configs {
-            config.raw.followers = Some(FollowersConfig { allow: allow.clone(), open: false });
+            config.raw.followers = Some(FollowersConfig {
+                allow: allow.clone(),
+                open: false,
+            });
         }
     }
 
@@ -168,11 +197,17 @@ impl Chain {
 
     pub(crate) fn start(&mut self, i: usize) {
         let shutdown = Shutdown::new();
-        let (config, stop, disk) = (self.configs[i].clone(), shutdown.clone(), self.disks[i].clone());
+        let (config, stop, disk) = (
+            self.configs[i].clone(),
+            shutdown.clone(),
+            self.disks[i].clone(),
+        );
         let (tries, inside) = mpsc::channel();
         let task = tokio::spawn(async move {
             loop {
-                let disks = disk.as_ref().map_or_else(|| real_disks(&config.raw.data_dir), crash::folders);
+                let disks = disk
+                    .as_ref()
+                    .map_or_else(|| real_disks(&config.raw.data_dir), crash::folders);
                 let (inside, parts) = oneshot::channel();
                 let _ = tries.send(parts);
                 match run_on(config.clone(), disks, stop.clone(), inside).await {
@@ -180,11 +215,17 @@ impl Chain {
                     Err(RunError::Listen { .. } | RunError::Endpoint { .. }) => {
                         tokio::time::sleep(Duration::from_millis(50)).await;
                     }
-                    ended => return ended.inspect_err(|e| eprintln!("validator {i} has ended: {e}")),
+                    ended => {
+                        return ended.inspect_err(|e| eprintln!("validator {i} has ended: {e}"));
+                    }
                 }
             }
         });
-        self.running[i] = Some(Running { shutdown, task, inside });
+        self.running[i] = Some(Running {
+            shutdown,
+            task,
+            inside,
+        });
     }
 
     /// Starts a validator, and returns its parts.
@@ -209,7 +250,11 @@ impl Chain {
         let url = format!("ws://{}", self.rpc(i));
         let deadline = tokio::time::Instant::now() + LONG;
         loop {
-            match WsClientBuilder::default().request_timeout(LONG * 2).build(&url).await {
+            match WsClientBuilder::default()
+                .request_timeout(LONG * 2)
+                .build(&url)
+                .await
+            {
                 Ok(client) => return client,
                 Err(error) => assert!(tokio::time::Instant::now() < deadline, "{error}"),
             }
@@ -217,7 +262,12 @@ impl Chain {
         }
     }
 
-    pub(crate) async fn wait(&self, i: usize, what: &str, holds: impl Fn(&StatusView) -> bool) -> StatusView {
+    pub(crate) async fn wait(
+        &self,
+        i: usize,
+        what: &str,
+        holds: impl Fn(&StatusView) -> bool,
+    ) -> StatusView {
         let client = self.client(i).await;
         let deadline = tokio::time::Instant::now() + LONG;
         loop {
@@ -233,15 +283,34 @@ impl Chain {
     /// Submits a council decision with the council's next `nonce`, and waits until it is final.
     async fn decide(&self, nonce: u64, act: council::Act) {
         let until = wmall_runtime::clock::now_ms() + 600_000;
-        let unsigned = Unsigned::new(&self.genesis.id(), wmall_ledger::council(), nonce, until, act.body());
+        let unsigned = Unsigned::new(
+            &self.genesis.id(),
+            wmall_ledger::council(),
+            nonce,
+            until,
+            act.body(),
+        );
         let client = self.client(0).await;
-        let answers = client.submit(vec![Bytes(encode(&self.user.sign(unsigned)))]).await.unwrap();
-        let view = client.wait(answers[0].id.expect("it is taken"), Stage::Final, 60_000).await.unwrap();
+        let answers = client
+            .submit(vec![Bytes(encode(&self.user.sign(unsigned)))])
+            .await
+            .unwrap();
+        let view = client
+            .wait(answers[0].id.expect("it is taken"), Stage::Final, 60_000)
+            .await
+            .unwrap();
         assert_eq!(view.code, Some(0), "{view:?}");
     }
 
     pub(crate) fn record(&self, nonce: u64) -> Bytes {
-        self.act(nonce, Record { topic: "t".into(), data: nonce.to_le_bytes().to_vec() }.body())
+        self.act(
+            nonce,
+            Record {
+                topic: "t".into(),
+                data: nonce.to_le_bytes().to_vec(),
+            }
+            .body(),
+        )
     }
 
     fn act(&self, nonce: u64, body: wmall_ledger::Body) -> Bytes {
@@ -284,7 +353,14 @@ impl Chain {
     /// Opens the data directory of a stopped validator.
     pub(crate) fn parts_of(&self, i: usize) -> Arc<Parts> {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();
-        open(&self.configs[i], &real_disks(&self.data(i)), &key, &self.genesis).unwrap().parts
+        open(
+            &self.configs[i],
+            &real_disks(&self.data(i)),
+            &key,
+            &self.genesis,
+        )
+        .unwrap()
+        .parts
     }
 
     fn data(&self, i: usize) -> PathBuf {
@@ -297,7 +373,11 @@ async fn four_validators_agree_and_come_back() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     for i in 0..4 {
-        chain.wait(i, "all take part", |s| s.state == "active" && s.connected == 4).await;
+        chain
+            .wait(i, "all take part", |s| {
+                s.state == "active" && s.connected == 4
+            })
+            .await;
     }
     // A restart before the first vote must not be mistaken for a lost vote log.
     for i in 0..4 {
@@ -308,14 +388,26 @@ async fn four_validators_agree_and_come_back() {
     // One validator stops, then restarts and catches up with the others.
     chain.stop(3).await;
     chain.put(1, 20..40).await;
-    let height = chain.wait(1, "some blocks", |s| s.final_height > 0).await.final_height;
+    let height = chain
+        .wait(1, "some blocks", |s| s.final_height > 0)
+        .await
+        .final_height;
     chain.start(3);
-    chain.wait(3, "it catches up", |s| s.final_height >= height && s.state == "active").await;
+    chain
+        .wait(3, "it catches up", |s| {
+            s.final_height >= height && s.state == "active"
+        })
+        .await;
     let client = chain.client(0).await;
-    let mut history = client.follow_history(Subject::Topic("t".into()), PlaceView::default()).await.unwrap();
+    let mut history = client
+        .follow_history(Subject::Topic("t".into()), PlaceView::default())
+        .await
+        .unwrap();
     chain.put(3, 40..45).await;
     let sent = chain.record(45);
-    let id = client.submit(vec![sent.clone()]).await.unwrap()[0].id.unwrap();
+    let id = client.submit(vec![sent.clone()]).await.unwrap()[0]
+        .id
+        .unwrap();
     client.wait(id, Stage::Final, 60_000).await.unwrap();
     // A subscriber to a topic receives all earlier and all new entries, each exactly once.
     let mut read = BTreeSet::new();
@@ -333,15 +425,30 @@ async fn four_validators_agree_and_come_back() {
     // index.
     for i in 0..4 {
         let client = chain.client(i).await;
-        assert_eq!(client.submit(vec![sent.clone()]).await.unwrap()[0].refused, None);
-        assert!(client.wait(id, Stage::Final, 60_000).await.unwrap().proof.is_some());
+        assert_eq!(
+            client.submit(vec![sent.clone()]).await.unwrap()[0].refused,
+            None
+        );
+        assert!(
+            client
+                .wait(id, Stage::Final, 60_000)
+                .await
+                .unwrap()
+                .proof
+                .is_some()
+        );
     }
     chain.put(2, 46..50).await;
     // All validators have the same blocks.
-    let height = chain.wait(2, "final", |s| s.final_height >= height).await.final_height;
+    let height = chain
+        .wait(2, "final", |s| s.final_height >= height)
+        .await
+        .final_height;
     let mut hashes = Vec::new();
     for i in 0..4 {
-        chain.wait(i, "it has them all", |s| s.height >= height).await;
+        chain
+            .wait(i, "it has them all", |s| s.height >= height)
+            .await;
         let client = chain.client(i).await;
         let mut own = Vec::new();
         for at in 1..=height {
@@ -361,7 +468,9 @@ async fn four_validators_agree_and_come_back() {
     let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free(1)[0].port()));
     (chain.configs[3].raw.listen, chain.configs[3].raw.advertise) = (moved, Some(moved.into()));
     chain.start(3);
-    chain.wait(0, "it is reached again", |s| s.connected == 4).await;
+    chain
+        .wait(0, "it is reached again", |s| s.connected == 4)
+        .await;
     chain.put(3, 50..53).await;
     for i in 0..4 {
         chain.stop(i).await;
@@ -371,7 +480,9 @@ async fn four_validators_agree_and_come_back() {
     let addresses = free(4);
     let moved = |i: usize| MovedValidator {
         key: Hex(KeyFile::load(&chain.configs[i].raw.key).unwrap().public()),
-        address: format!("localhost:{}", addresses[i].port()).parse().unwrap(),
+        address: format!("localhost:{}", addresses[i].port())
+            .parse()
+            .unwrap(),
     };
     let all: Vec<MovedValidator> = (0..4).map(moved).collect();
     for (config, address) in chain.configs.iter_mut().zip(&addresses) {
@@ -391,31 +502,79 @@ async fn four_validators_agree_and_come_back() {
 async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
     const EPOCHS: u64 = 12;
     // A short checkpoint interval makes epochs end sooner.
-    let rule = ArchiveRuleEntry { snapshot_blocks: 20, ..ArchiveRuleEntry::default() };
+    let rule = ArchiveRuleEntry {
+        snapshot_blocks: 20,
+        ..ArchiveRuleEntry::default()
+    };
     let mut chain = Chain::with(4, |file| {
         (file.parameters.checkpoint_interval, file.archive) = (2, ArchiveEntry::Store(rule));
     });
     let added = chain.add();
     chain.allow(added);
     (0..4).for_each(|i| chain.start(i));
-    let mut keys: Vec<_> = chain.genesis.validators.iter().map(|validator| validator.key).collect();
+    let mut keys: Vec<_> = chain
+        .genesis
+        .validators
+        .iter()
+        .map(|validator| validator.key)
+        .collect();
     for epoch in 0..EPOCHS {
         keys.rotate_left(1);
-        chain.decide(epoch, council::Act::Membership { keys: keys.clone(), joining: Vec::new() }).await;
-        chain.wait(0, "the next epoch", |s| s.epoch == epoch + 1).await;
+        chain
+            .decide(
+                epoch,
+                council::Act::Membership {
+                    keys: keys.clone(),
+                    joining: Vec::new(),
+                },
+            )
+            .await;
+        chain
+            .wait(0, "the next epoch", |s| s.epoch == epoch + 1)
+            .await;
     }
     chain.start(added);
-    let height = chain.wait(0, "some blocks", |s| s.final_height > 0).await.final_height;
-    chain.wait(added, "it follows", |s| s.final_height >= height && s.epoch == EPOCHS).await;
-    let snapshots = std::fs::read_dir(chain.data(added).join("snapshots")).unwrap().count();
-    assert!(snapshots > 0, "it begins with the state of others, whose epoch consensus knows no more");
-    let (key, address) =
-        (KeyFile::load(&chain.configs[added].raw.key).unwrap(), chain.configs[added].raw.listen.to_string());
-    let ready =
-        council::Ready::sign(&chain.genesis.id(), Epoch(EPOCHS), address, (key.public(), &key.signer()));
+    let height = chain
+        .wait(0, "some blocks", |s| s.final_height > 0)
+        .await
+        .final_height;
+    chain
+        .wait(added, "it follows", |s| {
+            s.final_height >= height && s.epoch == EPOCHS
+        })
+        .await;
+    let snapshots = std::fs::read_dir(chain.data(added).join("snapshots"))
+        .unwrap()
+        .count();
+    assert!(
+        snapshots > 0,
+        "it begins with the state of others, whose epoch consensus knows no more"
+    );
+    let (key, address) = (
+        KeyFile::load(&chain.configs[added].raw.key).unwrap(),
+        chain.configs[added].raw.listen.to_string(),
+    );
+    let ready = council::Ready::sign(
+        &chain.genesis.id(),
+        Epoch(EPOCHS),
+        address,
+        (key.public(), &key.signer()),
+    );
     keys[3] = key.public();
-    chain.decide(EPOCHS, council::Act::Membership { keys, joining: vec![ready] }).await;
-    chain.wait(added, "it votes", |s| s.epoch == EPOCHS + 1 && s.state == "active").await;
+    chain
+        .decide(
+            EPOCHS,
+            council::Act::Membership {
+                keys,
+                joining: vec![ready],
+            },
+        )
+        .await;
+    chain
+        .wait(added, "it votes", |s| {
+            s.epoch == EPOCHS + 1 && s.state == "active"
+        })
+        .await;
     chain.put(added, 0..3).await;
     for i in 0..=added {
         chain.stop(i).await;

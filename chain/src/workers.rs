@@ -17,7 +17,9 @@ const MAX_THREADS: usize = 16;
 
 /// Number of processors, within those bounds. Cached, because querying it reads several files.
 static PROCESSORS: LazyLock<usize> = LazyLock::new(|| {
-    std::thread::available_parallelism().map_or(MIN_THREADS, usize::from).clamp(MIN_THREADS, MAX_THREADS)
+    std::thread::available_parallelism()
+        .map_or(MIN_THREADS, usize::from)
+        .clamp(MIN_THREADS, MAX_THREADS)
 });
 
 /// Acquires a permit. Never returns `None`, because these semaphores are never closed.
@@ -63,8 +65,14 @@ pub(crate) struct WorkerPool {
 
 impl WorkerPool {
     fn new(name: &str, threads: usize) -> Self {
-        let runtime = Builder::new_current_thread().max_blocking_threads(threads).thread_name(name).build();
-        Self { turns: Arc::new(Semaphore::new(threads)), runtime: runtime.ok() }
+        let runtime = Builder::new_current_thread()
+            .max_blocking_threads(threads)
+            .thread_name(name)
+            .build();
+        Self {
+            turns: Arc::new(Semaphore::new(threads)),
+            runtime: runtime.ok(),
+        }
     }
 
     /// Waits for a free thread and runs `work` on it. Fails if `work` panics.
@@ -93,7 +101,10 @@ impl Drop for WorkerPool {
     fn drop(&mut self) {
         // The pool may be dropped by an async task or by one of its own threads, and neither may block on
         // shutdown.
-        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+        self.runtime
+            .take()
+            .into_iter()
+            .for_each(Runtime::shutdown_background);
     }
 }
 
@@ -117,8 +128,16 @@ impl Default for Workers {
     fn default() -> Self {
         let threads = *PROCESSORS;
         let [votes, views, batches, reads, followers] =
-            ["votes", "views", "batches", "reads", "followers"].map(|name| WorkerPool::new(name, threads));
-        Self { votes, views, batches, reads, followers, users: WorkerPool::new("users", 2 * threads) }
+            ["votes", "views", "batches", "reads", "followers"]
+                .map(|name| WorkerPool::new(name, threads));
+        Self {
+            votes,
+            views,
+            batches,
+            reads,
+            followers,
+            users: WorkerPool::new("users", 2 * threads),
+        }
     }
 }
 
@@ -139,12 +158,23 @@ mod tests {
             let pool = pool.clone();
             all.spawn(async move { pool.run(|| std::thread::current().id()).await.unwrap() });
         }
-        assert!(all.join_all().await.into_iter().collect::<HashSet<_>>().len() <= 2);
+        assert!(
+            all.join_all()
+                .await
+                .into_iter()
+                .collect::<HashSet<_>>()
+                .len()
+                <= 2
+        );
     }
 
     #[tokio::test]
     async fn cancelled_jobs_still_count_against_their_share() {
-        let (pool, greedy, mut ends) = (WorkerPool::new("test", 2), Share::new_for_peer(), Vec::new());
+        let (pool, greedy, mut ends) = (
+            WorkerPool::new("test", 2),
+            Share::new_for_peer(),
+            Vec::new(),
+        );
         for _ in 0..5 {
             let (end, ended) = channel::<()>();
             ends.push(end);
@@ -156,6 +186,12 @@ mod tests {
         }
         assert_eq!(pool.turns.available_permits(), 1);
         let other = pool.run(|| 7);
-        assert_eq!(tokio::time::timeout(Duration::from_secs(60), other).await.unwrap().unwrap(), 7);
+        assert_eq!(
+            tokio::time::timeout(Duration::from_secs(60), other)
+                .await
+                .unwrap()
+                .unwrap(),
+            7
+        );
     }
 }

@@ -3,7 +3,11 @@
 use std::process::Command;
 
 fn git(args: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
+    let output = Command::new("git")
+        .args(args)
+        .output()
+        .ok()
+        .filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_string())
 }
 
@@ -11,8 +15,9 @@ fn commit_of_checkout() -> Option<String> {
     // The sources may have been unpacked inside an unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
     // The reflog changes with every commit and checkout.
-    let watched =
-        ["HEAD", "logs/HEAD"].into_iter().filter_map(|file| git(&["rev-parse", "--git-path", file]));
+    let watched = ["HEAD", "logs/HEAD"]
+        .into_iter()
+        .filter_map(|file| git(&["rev-parse", "--git-path", file]));
     for path in watched.filter(|path| std::path::Path::new(path).exists()) {
         println!("cargo::rerun-if-changed={path}");
     }
@@ -21,7 +26,12 @@ fn commit_of_checkout() -> Option<String> {
 
 fn main() {
     println!("cargo::rerun-if-env-changed=WMALL_COMMIT");
-    let commit =
-        std::env::var("WMALL_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(commit_of_checkout);
-    println!("cargo::rustc-env=WMALL_BUILD_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
+    let commit = std::env::var("WMALL_COMMIT")
+        .ok()
+        .filter(|commit| !commit.is_empty())
+        .or_else(commit_of_checkout);
+    println!(
+        "cargo::rustc-env=WMALL_BUILD_COMMIT={}",
+        commit.as_deref().unwrap_or("unknown")
+    );
 }

@@ -18,7 +18,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
 pub async fn put_get(config: &Path, file: &Path) -> Result<(), Box<dyn Error>> {
     let client = Client::connect(&ClientConfig::load(config)?).await?;
     // The file is streamed in chunks. When this returns, it is durable on a quorum of disks.
-    let stored = client.put(&mut tokio::fs::File::open(file).await?, &PutOptions::default()).await?;
+    let stored = client
+        .put(
+            &mut tokio::fs::File::open(file).await?,
+            &PutOptions::default(),
+        )
+        .await?;
     // The id is a content hash, and each part is verified against it before it is returned.
     let mut download = client.get(&Source::File(stored.id), None).await?;
     let mut content = Vec::new();

@@ -14,7 +14,11 @@ impl OnFileSystem {
     /// Combines this measurement with the disk's configured limit and the total size of its segments.
     pub(crate) fn measured(self, max_bytes: u64, segment_bytes: u64) -> Measured {
         let has_bytes = segment_bytes.saturating_add(self.ballast_bytes);
-        Measured { max_bytes, has_bytes, file_system: self.file_system }
+        Measured {
+            max_bytes,
+            has_bytes,
+            file_system: self.file_system,
+        }
     }
 }
 
@@ -37,16 +41,24 @@ pub(crate) struct Measured {
 pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
     let mut capacities: Vec<u64> = disks.iter().map(|d| d.max_bytes).collect();
     let wants = |i: usize| disks[i].max_bytes.saturating_sub(disks[i].has_bytes);
-    let mut order: Vec<usize> = (0..disks.len()).filter(|&i| disks[i].file_system.is_some()).collect();
+    let mut order: Vec<usize> = (0..disks.len())
+        .filter(|&i| disks[i].file_system.is_some())
+        .collect();
     order.sort_by_key(|&i| (disks[i].file_system.map(|(device, _)| device), wants(i)));
     for file_system in order.chunk_by(|&a, &b| device(disks, a) == device(disks, b)) {
-        let free = file_system.iter().filter_map(|&i| disks[i].file_system).map(|(_, free)| free).min();
+        let free = file_system
+            .iter()
+            .filter_map(|&i| disks[i].file_system)
+            .map(|(_, free)| free)
+            .min();
         let mut left = free.unwrap_or(0).saturating_sub(kept);
         // Start with the disk that needs least, so that the others can share what it leaves.
         for (n, &i) in file_system.iter().enumerate() {
             let share = wants(i).min(left / (file_system.len() - n) as u64);
             left -= share;
-            capacities[i] = disks[i].max_bytes.min(disks[i].has_bytes.saturating_add(share));
+            capacities[i] = disks[i]
+                .max_bytes
+                .min(disks[i].has_bytes.saturating_add(share));
         }
     }
     capacities
@@ -61,23 +73,48 @@ mod tests {
     use super::*;
 
     fn disk(max_bytes: u64, has_bytes: u64, file_system: (u64, u64)) -> Measured {
-        Measured { max_bytes, has_bytes, file_system: Some(file_system) }
+        Measured {
+            max_bytes,
+            has_bytes,
+            file_system: Some(file_system),
+        }
     }
 
     #[test]
     fn capacity_is_limited_by_free_space_and_max_bytes() {
         assert_eq!(capacities(&[disk(100, 20, (1, 500))], 10), [100]);
         assert_eq!(capacities(&[disk(100, 20, (1, 30))], 10), [40]);
-        assert_eq!(capacities(&[disk(100, 20, (1, 5))], 10), [20], "what it has stays");
+        assert_eq!(
+            capacities(&[disk(100, 20, (1, 5))], 10),
+            [20],
+            "what it has stays"
+        );
         assert_eq!(capacities(&[disk(100, 120, (1, 5))], 10), [100]);
-        assert_eq!(capacities(&[Measured { file_system: None, ..disk(100, 20, (1, 0)) }], 10), [100]);
+        assert_eq!(
+            capacities(
+                &[Measured {
+                    file_system: None,
+                    ..disk(100, 20, (1, 0))
+                }],
+                10
+            ),
+            [100]
+        );
     }
 
     #[test]
     fn disks_of_one_file_system_share_what_is_free() {
-        let three = [disk(1000, 0, (7, 100)), disk(10, 0, (7, 100)), disk(1000, 50, (7, 100))];
+        let three = [
+            disk(1000, 0, (7, 100)),
+            disk(10, 0, (7, 100)),
+            disk(1000, 50, (7, 100)),
+        ];
         assert_eq!(capacities(&three, 10), [40, 10, 90]);
-        let mixed = [disk(1000, 0, (7, 100)), disk(1000, 0, (8, 50)), disk(1000, 0, (7, 100))];
+        let mixed = [
+            disk(1000, 0, (7, 100)),
+            disk(1000, 0, (8, 50)),
+            disk(1000, 0, (7, 100)),
+        ];
         assert_eq!(capacities(&mixed, 0), [50, 50, 50]);
     }
 }

@@ -24,15 +24,23 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     check_limit(raise_limit(), raw.disks.iter().map(open_files).sum())?;
     let known = KnownFolders::load(&raw.identity_dir).ok();
     let has_lost_all = known.as_ref().is_some_and(|known| !known.is_empty())
-        && raw.disks.iter().all(|disk| Superblock::load(&disk.path).is_err());
+        && raw
+            .disks
+            .iter()
+            .all(|disk| Superblock::load(&disk.path).is_err());
     let mut is_formatted = true;
     for disk in &raw.disks {
-        match (Superblock::load(&disk.path), known.as_ref().and_then(|known| known.of(disk))) {
+        match (
+            Superblock::load(&disk.path),
+            known.as_ref().and_then(|known| known.of(disk)),
+        ) {
             (Err(FormatError::NotFormatted(_)), Some(before)) => {
                 return Err(FormatError::absent(disk, before).into());
             }
             // A node that has run before and now finds none of its disks has a wrong path, not a new disk.
-            (Err(error @ FormatError::NotFormatted(_)), None) if has_lost_all => return Err(error.into()),
+            (Err(error @ FormatError::NotFormatted(_)), None) if has_lost_all => {
+                return Err(error.into());
+            }
             (Err(FormatError::NotFormatted(_)), None) => is_formatted = false,
             (loaded, _) => _ = loaded?,
         }
@@ -45,11 +53,17 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
 pub fn is_format_1(disk: &Path) -> bool {
     let version = |entry: std::io::Result<fs::DirEntry>| {
         let mut start = [0; 16];
-        File::open(entry.ok()?.path()).ok()?.read_exact(&mut start).ok()?;
+        File::open(entry.ok()?.path())
+            .ok()?
+            .read_exact(&mut start)
+            .ok()?;
         wmall_journal::segment_version(&start)
     };
-    let mut versions =
-        fs::read_dir(disk.join("segments")).into_iter().flatten().filter_map(version).peekable();
+    let mut versions = fs::read_dir(disk.join("segments"))
+        .into_iter()
+        .flatten()
+        .filter_map(version)
+        .peekable();
     if versions.peek().is_none() {
         return topology_file::is_format_1(disk);
     }

@@ -33,7 +33,11 @@ pub struct RawConfig {
     /// Metadata nodes to contact first. The node discovers the others from them.
     pub metadata: Vec<MetadataAddress>,
     /// Target duration of a full scrub pass, in milliseconds.
-    #[serde(rename = "scrub_pass", default = "default_scrub_ms", with = "wmall_runtime::human::duration")]
+    #[serde(
+        rename = "scrub_pass",
+        default = "default_scrub_ms",
+        with = "wmall_runtime::human::duration"
+    )]
     pub scrub_pass_ms: u64,
     /// Interval, in milliseconds, between comparisons of a disk's pieces with the metadata. Each comparison
     /// covers one placement group.
@@ -105,9 +109,14 @@ impl Config {
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut raw: RawConfig = config::load(path)?;
         config::beside(path, &mut raw.identity_dir);
-        raw.disks.iter_mut().for_each(|disk| config::beside(path, &mut disk.path));
+        raw.disks
+            .iter_mut()
+            .for_each(|disk| config::beside(path, &mut disk.path));
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
-        raw.validate().map_err(|why| ConfigError::Invalid { path: path.display().to_string(), why })
+        raw.validate().map_err(|why| ConfigError::Invalid {
+            path: path.display().to_string(),
+            why,
+        })
     }
 }
 
@@ -169,7 +178,9 @@ impl RawConfig {
             if disk.max_bytes < MIN_DISK_BYTES {
                 let (name, bytes) = (&disk.name, disk.max_bytes);
                 let (bytes, least) = (show_bytes(bytes), show_bytes(MIN_DISK_BYTES));
-                return Err(format!("disk {name} has `max_bytes` {bytes}; the minimum is {least}"));
+                return Err(format!(
+                    "disk {name} has `max_bytes` {bytes}; the minimum is {least}"
+                ));
             }
             if !is_weight(disk.weight) {
                 let (name, weight) = (&disk.name, disk.weight);
@@ -178,9 +189,14 @@ impl RawConfig {
                      disk, use `wmall disk drain`"
                 ));
             }
-            let twin = self.disks[..i].iter().find(|d| d.name == disk.name || d.path == disk.path);
+            let twin = self.disks[..i]
+                .iter()
+                .find(|d| d.name == disk.name || d.path == disk.path);
             if let Some(twin) = twin {
-                return Err(format!("disks {} and {} have the same name or path", twin.name, disk.name));
+                return Err(format!(
+                    "disks {} and {} have the same name or path",
+                    twin.name, disk.name
+                ));
             }
         }
         Ok(Config { raw: self })

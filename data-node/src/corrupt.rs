@@ -36,9 +36,17 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
                 continue;
             }
         }
-        let chunks = if doubted.is_none() { vec![(key.pool, key.chunk)] } else { vec![] };
+        let chunks = if doubted.is_none() {
+            vec![(key.pool, key.chunk)]
+        } else {
+            vec![]
+        };
         let doubted = doubted.into_iter().collect();
-        let report = MetadataRequest::ReportBad { disk: id, chunks, doubted };
+        let report = MetadataRequest::ReportBad {
+            disk: id,
+            chunks,
+            doubted,
+        };
         if let Err(error) = metadata.call(&report.into()).await {
             tracing::warn!(
                 name: "a_bad_piece_could_not_be_reported_its_next_reader_will",

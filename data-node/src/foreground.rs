@@ -31,17 +31,23 @@ pub(crate) struct ForegroundLoad {
 
 impl ForegroundLoad {
     pub(crate) fn new() -> Self {
-        Self { start: Instant::now(), last: AtomicU64::new(0), fetched: AtomicU64::new(0) }
+        Self {
+            start: Instant::now(),
+            last: AtomicU64::new(0),
+            fetched: AtomicU64::new(0),
+        }
     }
 
     /// Records a client request.
     pub(crate) fn record(&self, now: Instant) {
-        self.last.fetch_max(self.since_start(now), Ordering::Relaxed);
+        self.last
+            .fetch_max(self.since_start(now), Ordering::Relaxed);
     }
 
     /// Records that backfill fetched a piece.
     pub(crate) fn record_fetched(&self, now: Instant) {
-        self.fetched.fetch_max(self.since_start(now), Ordering::Relaxed);
+        self.fetched
+            .fetch_max(self.since_start(now), Ordering::Relaxed);
     }
 
     fn since_start(&self, now: Instant) -> u64 {
@@ -64,7 +70,11 @@ impl ForegroundLoad {
 
     /// Returns how long to pause after background work of duration `took`. Zero while clients are idle.
     pub(crate) fn rest(&self, took: Duration, now: Instant) -> Duration {
-        if self.is_busy(now) { (took * (SHARE - 1)).min(LONGEST_REST) } else { Duration::ZERO }
+        if self.is_busy(now) {
+            (took * (SHARE - 1)).min(LONGEST_REST)
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Returns how many pieces may be fetched concurrently: `most`, or one while clients are active. Even
@@ -80,7 +90,9 @@ impl ForegroundLoad {
     pub(crate) fn step(&self, now: Instant, round_trip: Duration) -> u32 {
         let far = (round_trip.as_millis() / NEAR_MS) as u32;
         if self.is_busy(now) {
-            SMALL_STEP.saturating_mul(far.saturating_add(1)).min(LARGEST_STEP)
+            SMALL_STEP
+                .saturating_mul(far.saturating_add(1))
+                .min(LARGEST_STEP)
         } else {
             u32::MAX
         }
@@ -100,14 +112,26 @@ mod tests {
         traffic.record(at(1000));
         traffic.record(at(400));
         assert_eq!(traffic.rest(took, at(1100)), 3 * took);
-        assert_eq!(traffic.rest(Duration::from_secs(60), at(1100)), LONGEST_REST);
+        assert_eq!(
+            traffic.rest(Duration::from_secs(60), at(1100)),
+            LONGEST_REST
+        );
         assert_eq!(traffic.rest(took, at(1200)), Duration::ZERO);
-        assert_eq!((traffic.fetches(4, at(1100)), traffic.fetches(4, at(1200))), (1, 4));
+        assert_eq!(
+            (traffic.fetches(4, at(1100)), traffic.fetches(4, at(1200))),
+            (1, 4)
+        );
         let step = |ms, far| traffic.step(at(ms), Duration::from_micros(far));
-        assert_eq!([step(1100, 300), step(1100, 12_000), step(1100, 90_000)], [64 << 10, 256 << 10, 1 << 20]);
+        assert_eq!(
+            [step(1100, 300), step(1100, 12_000), step(1100, 90_000)],
+            [64 << 10, 256 << 10, 1 << 20]
+        );
         assert_eq!(step(1200, 300), u32::MAX);
         assert!(!traffic.is_filling(at(1100)), "clients fill nothing");
         traffic.record_fetched(at(1000));
-        assert_eq!((traffic.is_filling(at(2900)), traffic.is_filling(at(3000))), (true, false));
+        assert_eq!(
+            (traffic.is_filling(at(2900)), traffic.is_filling(at(3000))),
+            (true, false)
+        );
     }
 }

@@ -78,7 +78,10 @@ mod tests {
     async fn a_disk_that_hangs_keeps_one_thread_and_what_was_known_of_it() {
         let mut gauge = Gauge::default();
         assert_eq!(gauge.known(), OnFileSystem::default());
-        let first = OnFileSystem { ballast_bytes: 7, file_system: Some((1, 500)) };
+        let first = OnFileSystem {
+            ballast_bytes: 7,
+            file_system: Some((1, 500)),
+        };
         assert!(gauge.begin(move || first));
         gauge.end().await;
         assert_eq!(gauge.known(), first);
@@ -86,7 +89,10 @@ mod tests {
         assert!(gauge.begin(move || hung.recv().unwrap_or_default()));
         assert!(!gauge.begin(OnFileSystem::default), "one at a time");
         assert_eq!(gauge.known(), first);
-        let later = OnFileSystem { file_system: Some((1, 400)), ..first };
+        let later = OnFileSystem {
+            file_system: Some((1, 400)),
+            ..first
+        };
         answer.send(later).unwrap();
         gauge.end().await;
         assert_eq!(gauge.known(), later);

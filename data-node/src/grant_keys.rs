@@ -41,8 +41,17 @@ pub(crate) struct GrantKeys {
 impl GrantKeys {
     /// `directory` is for the marker file.
     pub(crate) fn new(metadata: Arc<Members>, directory: PathBuf) -> Self {
-        let known = if directory.join(MARKER).exists() { Known::Enforced(None) } else { Known::Nothing };
-        Self { metadata, directory, known: known.into(), asked: None.into() }
+        let known = if directory.join(MARKER).exists() {
+            Known::Enforced(None)
+        } else {
+            Known::Nothing
+        };
+        Self {
+            metadata,
+            directory,
+            known: known.into(),
+            asked: None.into(),
+        }
     }
 
     /// Polls until aborted.
@@ -56,7 +65,10 @@ impl GrantKeys {
     }
 
     fn known(&self) -> Known {
-        self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.known
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Returns the key if grants are enforced. Asks first if the caller has shown a grant of a later `epoch`.
@@ -68,8 +80,7 @@ impl GrantKeys {
         }
         match self.known() {
             Known::Enforced(None) => {
-                let reason =
-                    "this data node has reached no metadata node yet, so it cannot check read grants";
+                let reason = "this data node has reached no metadata node yet, so it cannot check read grants";
                 Err(RpcError::new(ErrorCode::Busy, reason).hint("try again"))
             }
             Known::Enforced(key) => Ok(key),
@@ -111,7 +122,9 @@ impl GrantKeys {
             key = meanwhile => return Known::Enforced(Some(key)),
         };
         match response {
-            Ok(Response::GrantKey(key)) => return key.map_or(Known::Open, |key| Known::Enforced(Some(key))),
+            Ok(Response::GrantKey(key)) => {
+                return key.map_or(Known::Open, |key| Known::Enforced(Some(key)));
+            }
             // The cluster runs a release without grants.
             Err(error) if error.code == ErrorCode::BadRequest => return Known::Open,
             _ => {}
@@ -125,7 +138,10 @@ impl GrantKeys {
 
     /// Asks a majority of the members, because the nearest one may be cut off from the leader.
     async fn newer_key(&self) -> Option<GrantKey> {
-        let request = MetadataRequest::GrantKey { linearizable: false }.into();
+        let request = MetadataRequest::GrantKey {
+            linearizable: false,
+        }
+        .into();
         let members = self.metadata.targets();
         let mut calls = FuturesUnordered::new();
         for member in &members {
@@ -140,7 +156,9 @@ impl GrantKeys {
             }
         }
         let newest = keys.into_iter().flatten().max_by_key(|key| key.epoch);
-        newest.filter(|new| !matches!(self.known(), Known::Enforced(Some(old)) if new.epoch <= old.epoch))
+        newest.filter(
+            |new| !matches!(self.known(), Known::Enforced(Some(old)) if new.epoch <= old.epoch),
+        )
     }
 
     async fn mark(&self, is_enforced: bool) {

@@ -102,13 +102,17 @@ pub(crate) struct HeartbeatLoop {
 /// `UNKNOWN_EPOCH` epoch, which triggers a full reconciliation scan.
 fn resume_position(places: &[Option<(u64, u64)>]) -> (u64, u64) {
     let first = places.first().copied().flatten();
-    first.filter(|_| places.iter().all(|p| *p == first)).unwrap_or((0, UNKNOWN_EPOCH))
+    first
+        .filter(|_| places.iter().all(|p| *p == first))
+        .unwrap_or((0, UNKNOWN_EPOCH))
 }
 
 /// Caps an upload fence at the latest value that is plausible by this node's clock. A later reconciliation
 /// scan applies the full fence once the clocks agree.
 fn bounded_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
-    let latest = now_ms.saturating_add(UPLOAD_SKEW_MS).saturating_sub(upload_grace_ms);
+    let latest = now_ms
+        .saturating_add(UPLOAD_SKEW_MS)
+        .saturating_sub(upload_grace_ms);
     if before_ms > latest {
         tracing::error!(
             name: "a_fence_is_later_than_this_node_s_clock_it_is_taken_in_part",
@@ -133,7 +137,9 @@ impl HeartbeatLoop {
     ) -> Self {
         let places: Vec<_> = disks.iter().map(|d| d.feed().ok().flatten()).collect();
         let (feed, feed_epoch) = resume_position(&places);
-        disks.iter().for_each(|d| d.set_walking(feed_epoch == UNKNOWN_EPOCH));
+        disks
+            .iter()
+            .for_each(|d| d.set_walking(feed_epoch == UNKNOWN_EPOCH));
         let (walk, start) = (None, map.get().topology.version);
         let gauges = disks.iter().map(|_| Gauge::default()).collect();
         Self {
@@ -221,8 +227,19 @@ impl HeartbeatLoop {
 
     /// Returns the delay until the next heartbeat.
     fn pause(&self) -> Duration {
-        let rows: usize = self.map.get().topology.pools.values().map(|table| table.rows.len()).sum();
-        if self.load.is_filling(Instant::now()) && rows <= BUSY_ROWS { BUSY_BEAT } else { BEAT }
+        let rows: usize = self
+            .map
+            .get()
+            .topology
+            .pools
+            .values()
+            .map(|table| table.rows.len())
+            .sum();
+        if self.load.is_filling(Instant::now()) && rows <= BUSY_ROWS {
+            BUSY_BEAT
+        } else {
+            BEAT
+        }
     }
 
     async fn register(&mut self) -> Result<(), RpcError> {
@@ -243,18 +260,27 @@ impl HeartbeatLoop {
             release: Release::own(),
             disks: self.disks.iter().map(disk).collect(),
         };
-        match self.metadata.call(&MetadataRequest::Register(registration).into()).await? {
+        match self
+            .metadata
+            .call(&MetadataRequest::Register(registration).into())
+            .await?
+        {
             Response::Registered(registered) if registered.len() == self.disks.len() => {
                 for (disk, RegisteredDisk { id, starts }) in self.disks.iter().zip(registered) {
                     let store = disk.clone();
-                    let raised = tokio::task::spawn_blocking(move || store.raise_starts(starts)).await;
-                    raised.map_err(RpcError::internal)?.map_err(RpcError::internal)?;
+                    let raised =
+                        tokio::task::spawn_blocking(move || store.raise_starts(starts)).await;
+                    raised
+                        .map_err(RpcError::internal)?
+                        .map_err(RpcError::internal)?;
                     disk.set_id(id);
                 }
                 tracing::info!(node = %self.config.name, "registered");
                 Ok(())
             }
-            _ => Err(RpcError::internal("unexpected response to the registration")),
+            _ => Err(RpcError::internal(
+                "unexpected response to the registration",
+            )),
         }
     }
 
@@ -281,15 +307,23 @@ impl HeartbeatLoop {
                 scrub_late_ms: d.scrub_late_ms.load(Ordering::Relaxed),
             })
         };
-        let disks: Vec<DiskHeartbeat> =
-            self.disks.iter().zip(&usages).zip(capacities).filter_map(disk).collect();
+        let disks: Vec<DiskHeartbeat> = self
+            .disks
+            .iter()
+            .zip(&usages)
+            .zip(capacities)
+            .filter_map(disk)
+            .collect();
         #[cfg(feature = "testing")]
         let disks = crate::injected::heartbeats(disks);
         let heartbeat = Heartbeat {
             node: self.config.name.clone(),
             process: self.process,
             now_ms: now_ms(),
-            facts: ProcessFacts { changed_settings: live::changed(), ..self.endpoint.facts(now_ms()) },
+            facts: ProcessFacts {
+                changed_settings: live::changed(),
+                ..self.endpoint.facts(now_ms())
+            },
             disks,
             topology: self.map.version(),
             topology_epoch: self.epoch.unwrap_or(UNKNOWN_EPOCH),
@@ -300,16 +334,30 @@ impl HeartbeatLoop {
         let Response::Heartbeat(reply) = self.metadata.call(&heartbeat).await? else {
             return Err(RpcError::internal("unexpected response to a heartbeat"));
         };
-        let HeartbeatReply { topology, changes, feed, feed_epoch, work, level, upload_grace_ms } = reply;
+        let HeartbeatReply {
+            topology,
+            changes,
+            feed,
+            feed_epoch,
+            work,
+            level,
+            upload_grace_ms,
+        } = reply;
         self.map.set_level(level);
         self.map.set_time(topology.now_ms);
         self.upload_grace_ms = upload_grace_ms;
-        if self.epoch.replace(feed_epoch).is_some_and(|epoch| epoch != feed_epoch) {
+        if self
+            .epoch
+            .replace(feed_epoch)
+            .is_some_and(|epoch| epoch != feed_epoch)
+        {
             // The map update in this response is relative to a version from the previous epoch.
             self.map.invalidate();
         } else {
             self.map.update(topology)?;
-            changes.into_iter().for_each(|changes| self.map.change(changes));
+            changes
+                .into_iter()
+                .for_each(|changes| self.map.change(changes));
         }
         let topology = self.map.get().topology;
         self.endpoint.set_revoked(&topology.revoked);
@@ -319,11 +367,19 @@ impl HeartbeatLoop {
         self.report_disk_problems().await?;
         self.sweep |= self.swept.elapsed() >= SWEEP_EVERY;
         if self.walk.is_none() && std::mem::take(&mut self.sweep) {
-            self.walk = Some(Walk { all: false, disk: 0, after: None });
+            self.walk = Some(Walk {
+                all: false,
+                disk: 0,
+                after: None,
+            });
             self.swept = Instant::now();
         }
         let more = match feed {
-            FeedPage::Items { position, mut items, more } => {
+            FeedPage::Items {
+                position,
+                mut items,
+                more,
+            } => {
                 items.iter_mut().for_each(|item| {
                     if let FeedItem::Fenced { before_ms } = item {
                         *before_ms = self.bounded_fence(*before_ms);
@@ -331,7 +387,9 @@ impl HeartbeatLoop {
                 });
                 // The fence has advanced, so staged pieces may have expired. Ask the metadata nodes which are
                 // committed.
-                self.sweep |= items.iter().any(|item| matches!(item, FeedItem::Fenced { .. }));
+                self.sweep |= items
+                    .iter()
+                    .any(|item| matches!(item, FeedItem::Fenced { .. }));
                 self.follow(items, position, feed_epoch);
                 more
             }
@@ -339,7 +397,11 @@ impl HeartbeatLoop {
                 // Keep following the feed from `position` during the scan. Otherwise a long scan could end at
                 // a position that the leader has already pruned.
                 (self.feed, self.feed_epoch) = (position, feed_epoch);
-                self.walk = Some(Walk { all: true, disk: 0, after: None });
+                self.walk = Some(Walk {
+                    all: true,
+                    disk: 0,
+                    after: None,
+                });
                 self.disks.iter().for_each(|d| d.set_walking(true));
                 false
             }
@@ -360,9 +422,17 @@ impl HeartbeatLoop {
     async fn capacities(&mut self, usages: &[Usage]) -> Vec<u64> {
         gauge::measure(&mut self.gauges, &self.disks).await;
         let of = |((disk, usage), gauge): ((&Arc<DiskStore>, &Usage), &Gauge)| {
-            gauge.known().measured(disk.config.max_bytes, usage.segment_bytes)
+            gauge
+                .known()
+                .measured(disk.config.max_bytes, usage.segment_bytes)
         };
-        let measured: Vec<_> = self.disks.iter().zip(usages).zip(&self.gauges).map(of).collect();
+        let measured: Vec<_> = self
+            .disks
+            .iter()
+            .zip(usages)
+            .zip(&self.gauges)
+            .map(of)
+            .collect();
         capacity::capacities(&measured, RESERVED_FREE_BYTES)
     }
 
@@ -376,9 +446,17 @@ impl HeartbeatLoop {
         }
         self.kept = (map.version, Instant::now());
         let cluster = self.endpoint.cluster();
-        let disks: Vec<_> = self.config.disks.iter().map(|d| (d.name.clone(), d.path.clone())).collect();
+        let disks: Vec<_> = self
+            .config
+            .disks
+            .iter()
+            .map(|d| (d.name.clone(), d.path.clone()))
+            .collect();
         self.keeping = Some(tokio::task::spawn_blocking(move || {
-            for (name, folder) in disks.into_iter().filter(|(_, folder)| Superblock::exists(folder)) {
+            for (name, folder) in disks
+                .into_iter()
+                .filter(|(_, folder)| Superblock::exists(folder))
+            {
                 if let Err(error) = topology_file::save(&folder, cluster, &map) {
                     tracing::warn!(
                         name: "the_copy_of_the_map_could_not_be_written",
@@ -409,7 +487,9 @@ impl HeartbeatLoop {
     /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
     /// finished. Heartbeats continue between pages.
     async fn reconcile_next_page(&mut self) -> Result<bool, RpcError> {
-        let Some(walk) = &mut self.walk else { return Ok(false) };
+        let Some(walk) = &mut self.walk else {
+            return Ok(false);
+        };
         let Some(disk) = self.disks.get(walk.disk) else {
             let was_whole = walk.all;
             self.walk = None;
@@ -424,18 +504,31 @@ impl HeartbeatLoop {
         let Walk { all, after, .. } = *walk;
         let store = disk.clone();
         let scanning = tokio::task::spawn_blocking(move || match all {
-            true => store.pieces(after.as_ref(), CHECK_PAGE).map(|page| (page.clone(), page.last().copied())),
+            true => store
+                .pieces(after.as_ref(), CHECK_PAGE)
+                .map(|page| (page.clone(), page.last().copied())),
             false => store.staged(after, CHECK_PAGE),
         });
         // An index read error has already marked the disk as failed. Continue with the next disk.
-        let (page, next) = scanning.await.map_err(RpcError::internal)?.unwrap_or_default();
+        let (page, next) = scanning
+            .await
+            .map_err(RpcError::internal)?
+            .unwrap_or_default();
         if !page.is_empty() {
-            let Some(id) = disk.id() else { return Ok(false) };
-            let ask = MetadataRequest::CheckCommitted { disk: id, chunks: page.clone() };
-            let Response::PiecesKnown(mut known) = self.metadata.call(&ask.into()).await? else {
-                return Err(RpcError::internal("unexpected response to a commit status request"));
+            let Some(id) = disk.id() else {
+                return Ok(false);
             };
-            known.fenced_before_ms = bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
+            let ask = MetadataRequest::CheckCommitted {
+                disk: id,
+                chunks: page.clone(),
+            };
+            let Response::PiecesKnown(mut known) = self.metadata.call(&ask.into()).await? else {
+                return Err(RpcError::internal(
+                    "unexpected response to a commit status request",
+                ));
+            };
+            known.fenced_before_ms =
+                bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
             disk.reconcile(page, known);
         }
         // Advance only now, so that a page whose request failed is retried.
@@ -450,14 +543,27 @@ impl HeartbeatLoop {
         for disk in self.disks.iter() {
             let Some(id) = disk.id() else { continue };
             if disk.lost() && !disk.usage().failed {
-                self.metadata.call(&MetadataRequest::ReportLoss { disk: id }.into()).await?;
+                self.metadata
+                    .call(&MetadataRequest::ReportLoss { disk: id }.into())
+                    .await?;
                 disk.loss_reported();
             }
-            let (corrupt, doubted) = (disk.take_corrupt(REPORT_PAGE), disk.take_doubted(REPORT_PAGE));
+            let (corrupt, doubted) = (
+                disk.take_corrupt(REPORT_PAGE),
+                disk.take_doubted(REPORT_PAGE),
+            );
             let asked = disk.take_asked();
             if !(corrupt.is_empty() && asked.is_empty() && doubted.is_empty()) {
-                let chunks = corrupt.iter().chain(&asked).map(|k| (k.pool, k.chunk)).collect();
-                let report = MetadataRequest::ReportBad { disk: id, chunks, doubted: doubted.clone() };
+                let chunks = corrupt
+                    .iter()
+                    .chain(&asked)
+                    .map(|k| (k.pool, k.chunk))
+                    .collect();
+                let report = MetadataRequest::ReportBad {
+                    disk: id,
+                    chunks,
+                    doubted: doubted.clone(),
+                };
                 let told = self.metadata.call(&report.into()).await;
                 // On failure, do not requeue the pieces that callers requested: the callers will retry.
                 told.inspect_err(|_| disk.report_later(corrupt, doubted))?;
@@ -486,14 +592,26 @@ mod tests {
         const DAY: u64 = 86_400_000;
         let now = 1000 * DAY;
         assert_eq!(bounded_fence(999 * DAY, DAY, now), 999 * DAY);
-        assert_eq!(bounded_fence(1400 * DAY, DAY, now), 999 * DAY + UPLOAD_SKEW_MS);
-        assert_eq!(bounded_fence(7, DAY, 0), 0, "without a clock nothing is fenced");
+        assert_eq!(
+            bounded_fence(1400 * DAY, DAY, now),
+            999 * DAY + UPLOAD_SKEW_MS
+        );
+        assert_eq!(
+            bounded_fence(7, DAY, 0),
+            0,
+            "without a clock nothing is fenced"
+        );
     }
 
     #[test]
     fn the_feed_goes_on_only_where_all_disks_stand_at_one_place() {
         assert_eq!(resume_position(&[Some((7, 3)), Some((7, 3))]), (7, 3));
-        for places in [vec![Some((7, 3)), Some((6, 3))], vec![Some((7, 3)), None], vec![None], vec![]] {
+        for places in [
+            vec![Some((7, 3)), Some((6, 3))],
+            vec![Some((7, 3)), None],
+            vec![None],
+            vec![],
+        ] {
             assert_eq!(resume_position(&places), (0, UNKNOWN_EPOCH), "{places:?}");
         }
         assert_eq!(

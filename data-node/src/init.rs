@@ -50,7 +50,12 @@ pub enum InitError {
 pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError> {
     let mut places = places(config)?;
     let mut formatted = Vec::new();
-    for disk in config.raw.disks.iter().filter(|disk| !Superblock::exists(&disk.path)) {
+    for disk in config
+        .raw
+        .disks
+        .iter()
+        .filter(|disk| !Superblock::exists(&disk.path))
+    {
         if let Some(before) = places.of(disk).filter(|_| !replace_all) {
             return Err(FormatError::absent(disk, before).into());
         }
@@ -69,10 +74,16 @@ pub fn replace(config: &Config, name: &NodeName) -> Result<(), InitError> {
     let disks = &config.raw.disks;
     let Some(disk) = disks.iter().find(|disk| disk.name == *name) else {
         let known: Vec<&str> = disks.iter().map(|disk| disk.name.as_str()).collect();
-        return Err(InitError::NoSuchDisk { name: name.clone(), known: known.join(", ") });
+        return Err(InitError::NoSuchDisk {
+            name: name.clone(),
+            known: known.join(", "),
+        });
     };
     if Superblock::exists(&disk.path) {
-        return Err(InitError::IsThere { name: name.clone(), path: disk.path.display().to_string() });
+        return Err(InitError::IsThere {
+            name: name.clone(),
+            path: disk.path.display().to_string(),
+        });
     }
     format(config, &mut places(config)?, disk)
 }
@@ -83,11 +94,16 @@ fn places(config: &Config) -> Result<KnownFolders, InitError> {
 
 fn format(config: &Config, places: &mut KnownFolders, disk: &DiskConfig) -> Result<(), InitError> {
     let made = Superblock::format(&disk.path)?;
-    places.record(disk, made.incarnation).map_err(|source| failed(config, source))
+    places
+        .record(disk, made.incarnation)
+        .map_err(|source| failed(config, source))
 }
 
 fn failed(config: &Config, source: std::io::Error) -> InitError {
-    InitError::KnownFolders { path: config.raw.identity_dir.display().to_string(), source }
+    InitError::KnownFolders {
+        path: config.raw.identity_dir.display().to_string(),
+        source,
+    }
 }
 
 #[cfg(test)]
@@ -127,23 +143,49 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let config = config(folder.path());
         assert_eq!(init(&config, false).unwrap(), ["disk-1", "disk-2"]);
-        assert!(matches!(init(&config, false), Err(InitError::NothingToDo(_))));
+        assert!(matches!(
+            init(&config, false),
+            Err(InitError::NothingToDo(_))
+        ));
         let [path, other] = [0, 1].map(|i| &config.raw.disks[i].path);
         for path in [path, other] {
             std::fs::remove_dir_all(path).unwrap();
             std::fs::create_dir(path).unwrap();
         }
         let refused = init(&config, false).unwrap_err();
-        assert!(matches!(refused, InitError::Format(FormatError::Absent { .. })));
-        assert!(refused.to_string().contains("is its file system mounted?"), "{refused}");
-        assert_eq!(std::fs::read_dir(path).unwrap().count(), 0, "nothing was changed");
-        assert!(refused.to_string().contains("--replace disk-1 "), "{refused}");
+        assert!(matches!(
+            refused,
+            InitError::Format(FormatError::Absent { .. })
+        ));
+        assert!(
+            refused.to_string().contains("is its file system mounted?"),
+            "{refused}"
+        );
+        assert_eq!(
+            std::fs::read_dir(path).unwrap().count(),
+            0,
+            "nothing was changed"
+        );
+        assert!(
+            refused.to_string().contains("--replace disk-1 "),
+            "{refused}"
+        );
         let [first, unknown] = ["disk-1", "disk-7"].map(|name| name.parse().unwrap());
         let refused = replace(&config, &unknown).unwrap_err();
-        assert!(refused.to_string().contains("it has disk-1, disk-2"), "{refused}");
+        assert!(
+            refused.to_string().contains("it has disk-1, disk-2"),
+            "{refused}"
+        );
         replace(&config, &first).unwrap();
-        assert_eq!(std::fs::read_dir(other).unwrap().count(), 0, "the other one may only be unmounted");
-        assert!(matches!(replace(&config, &first), Err(InitError::IsThere { .. })));
+        assert_eq!(
+            std::fs::read_dir(other).unwrap().count(),
+            0,
+            "the other one may only be unmounted"
+        );
+        assert!(matches!(
+            replace(&config, &first),
+            Err(InitError::IsThere { .. })
+        ));
         assert_eq!(init(&config, true).unwrap(), ["disk-2"]);
     }
 }

@@ -21,16 +21,23 @@ pub(crate) fn page(
     disk: u32,
     after: Option<&PoolChunk>,
 ) -> Result<PiecePage, RpcError> {
-    let store = disks.get(disk as usize).ok_or_else(|| RpcError::not_found(format!("disk number {disk}")))?;
+    let store = disks
+        .get(disk as usize)
+        .ok_or_else(|| RpcError::not_found(format!("disk number {disk}")))?;
     let failed = |e: &dyn std::fmt::Display| {
-        RpcError::new(ErrorCode::Corrupt, format!("cannot read the index of disk {}: {e}", store.name))
+        RpcError::new(
+            ErrorCode::Corrupt,
+            format!("cannot read the index of disk {}: {e}", store.name),
+        )
     };
     let keys = store.pieces(after, PAGE).map_err(|e| failed(&e))?;
     let next = keys.last().copied().filter(|_| keys.len() == PAGE);
     let mut pieces = Vec::with_capacity(keys.len());
     for key in keys {
         // Skip trash, which is about to be deleted.
-        let Some(located) = store.locate(&key)? else { continue };
+        let Some(located) = store.locate(&key)? else {
+            continue;
+        };
         pieces.push(HeldPiece {
             key,
             length: located.length,
@@ -41,7 +48,12 @@ pub(crate) fn page(
         });
     }
     let incarnation = store.superblock.incarnation;
-    Ok(PiecePage { incarnation, pieces, next, disks: disks.len() as u32 })
+    Ok(PiecePage {
+        incarnation,
+        pieces,
+        next,
+        disks: disks.len() as u32,
+    })
 }
 
 /// Returns whether a piece may belong to a manifest block, judging by its first bytes.
@@ -53,8 +65,13 @@ fn is_block(store: &DiskStore, key: &PoolChunk, located: &PieceLocation) -> bool
     if !may_be_block(chunk_length) || !located.fits(0) {
         return false;
     }
-    let begins = || store.read(located, 0, HEAD).is_ok_and(|bytes| begins_block(&bytes));
+    let begins = || {
+        store
+            .read(located, 0, HEAD)
+            .is_ok_and(|bytes| begins_block(&bytes))
+    };
     let short = (located.length as usize) < HEAD;
-    let doubtful = || located.shard.is_some() && (short || !matches!(store.check(key), Ok(PieceCheck::Good)));
+    let doubtful =
+        || located.shard.is_some() && (short || !matches!(store.check(key), Ok(PieceCheck::Good)));
     begins() || doubtful()
 }

@@ -94,7 +94,10 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         work,
         ready.clone(),
     );
-    let renewal = Renewal { folder: config.raw.identity_dir.clone(), by: RenewBy::Members(metadata.clone()) };
+    let renewal = Renewal {
+        folder: config.raw.identity_dir.clone(),
+        by: RenewBy::Members(metadata.clone()),
+    };
     let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
 
     let metrics = Metrics::of_process(ROLE)?;
@@ -109,22 +112,34 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
     let (scrub_load, scrub_metrics) = (load.clone(), ScrubMetrics::new(&metrics)?);
-    let calls = metrics.calls(&Vec::from_iter(CallKind::EVERY.iter().map(|kind| kind.as_str())))?;
+    let calls = metrics.calls(&Vec::from_iter(
+        CallKind::EVERY.iter().map(|kind| kind.as_str()),
+    ))?;
     let ops = DataOps::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
-    let grants = Arc::new(GrantKeys::new(metadata.clone(), config.raw.identity_dir.clone()));
+    let grants = Arc::new(GrantKeys::new(
+        metadata.clone(),
+        config.raw.identity_dir.clone(),
+    ));
     let following = tokio::spawn(grants.clone().follow());
     let service = Arc::new(Service {
         grants,
         disks: disks.clone(),
-        puts: PutHandler::new(endpoint.clone(), metadata.clone(), map.clone(), disks.clone()),
+        puts: PutHandler::new(
+            endpoint.clone(),
+            metadata.clone(),
+            map.clone(),
+            disks.clone(),
+        ),
         rooms: ReadRooms::new(),
         calls,
         telemetry: telemetry.clone(),
         bad,
         load,
     });
-    telemetry.serve(config.raw.ops.clone(), shutdown.clone()).await?;
+    telemetry
+        .serve(config.raw.ops.clone(), shutdown.clone())
+        .await?;
     let scrubber = Scrubber {
         disks: disks.clone(),
         load: scrub_load,
@@ -159,11 +174,21 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     following.abort();
     endpoint.close().await;
     let ending = async {
-        let control = async { if control.is_finished() { None } else { control.await.ok() } };
+        let control = async {
+            if control.is_finished() {
+                None
+            } else {
+                control.await.ok()
+            }
+        };
         let _ = tokio::join!(control, filler, scrubber, ranges);
     };
     // Skip the graceful shutdown if the cluster has rejected this process.
-    let grace = if outcome.is_ok() { wmall_runtime::shutdown::GRACE } else { Duration::ZERO };
+    let grace = if outcome.is_ok() {
+        wmall_runtime::shutdown::GRACE
+    } else {
+        Duration::ZERO
+    };
     let _ = tokio::time::timeout(grace, ending).await;
     disks.iter().for_each(|disk| disk.flush());
     outcome
@@ -185,7 +210,9 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
     for disk in &config.raw.disks {
         match DiskStore::open(disk, cluster) {
             Ok(store) => {
-                let noted = places.as_mut().map(|places| places.record(disk, store.superblock.incarnation));
+                let noted = places
+                    .as_mut()
+                    .map(|places| places.record(disk, store.superblock.incarnation));
                 if let Some(Err(error)) = noted {
                     tracing::warn!(
                         name: "which_disk_is_in_this_folder_could_not_be_noted",
@@ -204,7 +231,10 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     (source, _) => source,
                 };
                 let starved = source.is_resource_exhaustion();
-                let error = RunError::Disk { name: disk.name.to_string(), source };
+                let error = RunError::Disk {
+                    name: disk.name.to_string(),
+                    source,
+                };
                 if starved {
                     // The disk is not at fault: it will open once the process has more file descriptors or
                     // memory.
@@ -247,7 +277,10 @@ pub(crate) fn load_identity(config: &Config) -> Result<Identity, RunError> {
     let identity = Identity::load(&config.raw.identity_dir)?;
     let peer = identity.peer();
     if peer.role != Role::Data || peer.node != config.raw.name {
-        let (found, expected) = (format!("{} {}", peer.role, peer.node), config.raw.name.to_string());
+        let (found, expected) = (
+            format!("{} {}", peer.role, peer.node),
+            config.raw.name.to_string(),
+        );
         return Err(RunError::WrongIdentity { found, expected });
     }
     identity.check_key()?;

@@ -76,7 +76,9 @@ impl Ops for DataOps {
 
     fn readiness(&self) -> Readiness {
         if !self.ready.load(Ordering::Acquire) {
-            return Readiness::NotReady("no metadata node is accepting this node's heartbeats".into());
+            return Readiness::NotReady(
+                "no metadata node is accepting this node's heartbeats".into(),
+            );
         }
         let usages = self.usages();
         let count = |is: fn(&Usage) -> bool| usages.iter().filter(|usage| is(usage)).count();
@@ -102,9 +104,20 @@ impl Ops for DataOps {
         for (state, disks) in [("writable", writable), ("full", full), ("failed", failed)] {
             set(&self.disks_by_state.with_label_values(&[state]), disks);
         }
-        self.delay.set(usages.iter().map(|u| u.delay).max().unwrap_or_default().as_secs_f64());
+        self.delay.set(
+            usages
+                .iter()
+                .map(|u| u.delay)
+                .max()
+                .unwrap_or_default()
+                .as_secs_f64(),
+        );
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
-        self.server.show(Some(certificate), self.endpoint.buffer_bytes(), self.endpoint.queues());
+        self.server.show(
+            Some(certificate),
+            self.endpoint.buffer_bytes(),
+            self.endpoint.queues(),
+        );
         None
     }
 }

@@ -53,7 +53,15 @@ impl PutHandler {
     ) -> Self {
         let (room, relay_room) = (IntakeRoom::of_users(), IntakeRoom::of_relays());
         let asking = tokio::sync::Mutex::new(());
-        Self { endpoint, map, disks, metadata, asking, room, relay_room }
+        Self {
+            endpoint,
+            map,
+            disks,
+            metadata,
+            asking,
+            room,
+            relay_room,
+        }
     }
 
     /// Stores a chunk or shard in one of this node's slots, and relays it to the slots that the request
@@ -72,21 +80,35 @@ impl PutHandler {
         check_form(from, &request, scheme)?;
         let disk = self.admit(row, &request)?;
         let cuts = scheme.is_striped() && request.shard.is_none();
-        let pieces = if cuts { scheme.stored_bytes(u64::from(request.length)) } else { 0 };
-        let room = if from == Role::Data { &self.relay_room } else { &self.room };
-        let berth = room.begin(holder, u64::from(request.length) + pieces).await?;
+        let pieces = if cuts {
+            scheme.stored_bytes(u64::from(request.length))
+        } else {
+            0
+        };
+        let room = if from == Role::Data {
+            &self.relay_room
+        } else {
+            &self.room
+        };
+        let berth = room
+            .begin(holder, u64::from(request.length) + pieces)
+            .await?;
         let mut relays = Relays::new(self.endpoint.clone(), berth.clone());
         let (shard, parts, crc) = if cuts {
             let chunk = receive(&request, body, &relays, &berth).await?;
             berth.reach(u64::from(request.length) + pieces).await;
             let (pieces, shards) = cut(scheme, chunk.parts).await?;
-            relays.start(&request, scheme.piece_length(request.length), (&known, row), &shards);
+            relays.start(
+                &request,
+                scheme.piece_length(request.length),
+                (&known, row),
+                &shards,
+            );
             relays.feed_each(&pieces);
             let own = usize::from(request.slot);
-            let piece = pieces
-                .get(own)
-                .cloned()
-                .ok_or_else(|| RpcError::internal("erasure coding produced no shard for this slot"))?;
+            let piece = pieces.get(own).cloned().ok_or_else(|| {
+                RpcError::internal("erasure coding produced no shard for this slot")
+            })?;
             let crc = crc32c::crc32c(&piece);
             (shards.get(own).copied(), vec![piece], crc)
         } else {
@@ -98,7 +120,9 @@ impl PutHandler {
         relays.close();
         let header = header_of(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
-        relays.write_own(request.slot, async move { write(&disk, header, (parts, crc), cold, cuts).await });
+        relays.write_own(request.slot, async move {
+            write(&disk, header, (parts, crc), cold, cuts).await
+        });
         let (receipts, failures) = relays.receipts(receipts_wanted(&request, scheme)).await;
         conclude(request.slot, PutOutcome { receipts, failures })
     }
@@ -118,12 +142,23 @@ impl PutHandler {
             let reason = "a claim must name a shard in an erasure-coded pool, and only there";
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
-        let (disk, header) = (self.admit(row, &request)?, header_of(&request, request.shard));
-        let missing = || RpcError::not_found(format!("intact piece of chunk {} on this node", request.chunk));
+        let (disk, header) = (
+            self.admit(row, &request)?,
+            header_of(&request, request.shard),
+        );
+        let missing = || {
+            RpcError::not_found(format!(
+                "intact piece of chunk {} on this node",
+                request.chunk
+            ))
+        };
         disk.locate(&header.key())?.ok_or_else(missing)?;
         let _turn = turn.await?;
         let receipt = disk.stamp(header).await?.ok_or_else(missing)?;
-        Ok(PutOutcome { receipts: vec![receipt], failures: Vec::new() })
+        Ok(PutOutcome {
+            receipts: vec![receipt],
+            failures: Vec::new(),
+        })
     }
 
     /// Returns the local disk for the request's slot, if it can accept the upload.
@@ -158,7 +193,9 @@ impl PutHandler {
         let _one_at_a_time = self.asking.lock().await;
         let version = known.topology.version;
         if self.map.get().topology.version == version {
-            let ask = MetadataRequest::GetTopology { known: self.map.version() };
+            let ask = MetadataRequest::GetTopology {
+                known: self.map.version(),
+            };
             if let Response::Topology(reply) = self.metadata.call(&ask.into()).await? {
                 // After a restore, the leader must first read the revocations from this node's map. The heartbeat
                 // then brings the new one.
@@ -173,7 +210,12 @@ impl PutHandler {
     fn disk_of(&self, row: &PgRow, slot: u8) -> Result<Arc<DiskStore>, RpcError> {
         let id = row.slots.get(usize::from(slot)).copied();
         let disk = id.and_then(|id| self.disks.iter().find(|d| d.id() == Some(id)));
-        let elsewhere = || RpcError::new(ErrorCode::StaleRow, format!("slot {slot} is not on this node"));
+        let elsewhere = || {
+            RpcError::new(
+                ErrorCode::StaleRow,
+                format!("slot {slot} is not on this node"),
+            )
+        };
         disk.cloned().ok_or_else(elsewhere)
     }
 }
@@ -188,26 +230,59 @@ fn check_sender(from: Role, request: &PutRequest) -> Result<(), RpcError> {
         return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
     }
     if from == Role::Data && !request.relay.is_empty() {
-        return Err(RpcError::new(ErrorCode::Denied, "a relayed put cannot be relayed again"));
+        return Err(RpcError::new(
+            ErrorCode::Denied,
+            "a relayed put cannot be relayed again",
+        ));
     }
     Ok(())
 }
 
 /// Returns the replica set and the scheme of the request's chunk.
-fn placement<'a>(known: &'a TopologyView, request: &PutRequest) -> Result<(&'a PgRow, Scheme), RpcError> {
+fn placement<'a>(
+    known: &'a TopologyView,
+    request: &PutRequest,
+) -> Result<(&'a PgRow, Scheme), RpcError> {
     let row = known.row(request.pool, &request.chunk, request.row_version)?;
     let missing = || RpcError::internal("the replica set's pool is missing from the cluster map");
-    Ok((row, known.topology.pools.get(&request.pool).ok_or_else(missing)?.pool.scheme))
+    Ok((
+        row,
+        known
+            .topology
+            .pools
+            .get(&request.pool)
+            .ok_or_else(missing)?
+            .pool
+            .scheme,
+    ))
 }
 
 fn header_of(request: &PutRequest, shard: Option<Shard>) -> PieceHeader {
-    let &PutRequest { pool, chunk, slot, upload, row_version, .. } = request;
-    PieceHeader { pool, chunk, slot, upload, row_version, shard }
+    let &PutRequest {
+        pool,
+        chunk,
+        slot,
+        upload,
+        row_version,
+        ..
+    } = request;
+    PieceHeader {
+        pool,
+        chunk,
+        slot,
+        upload,
+        row_version,
+        shard,
+    }
 }
 
 /// Returns the number of receipts after which the remaining slots get only a grace period.
 fn receipts_wanted(request: &PutRequest, scheme: Scheme) -> usize {
-    if request.ack == Ack::All { usize::MAX } else { scheme.quorum() }
+    if request.ack == Ack::All {
+        usize::MAX
+    } else {
+        scheme.quorum()
+    }
 }
 
 /// Decides the result of a put to the local slot `own`. An error from the local disk fails the whole put. A
@@ -221,7 +296,10 @@ fn conclude(own: u8, outcome: PutOutcome) -> Result<PutOutcome, RpcError> {
 }
 
 fn hash_mismatch() -> RpcError {
-    RpcError::new(ErrorCode::HashMismatch, "the received data does not match its hash")
+    RpcError::new(
+        ErrorCode::HashMismatch,
+        "the received data does not match its hash",
+    )
 }
 
 /// The verified bytes of a put, with their CRC.
@@ -250,7 +328,9 @@ async fn receive(
         }
     });
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the chunk");
-    let parts = progress::timeout(RECEIVE_TIMEOUT, receiving).await.map_err(late)??;
+    let parts = progress::timeout(RECEIVE_TIMEOUT, receiving)
+        .await
+        .map_err(late)??;
     let digest = request.shard.map_or(request.chunk.0, |s| s.digest);
     if hasher.finish() != digest {
         return Err(hash_mismatch());
@@ -298,11 +378,25 @@ async fn read_body(
 async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
     let cutting = move || {
         let chunk_length = chunk.iter().map(Bytes::len).sum::<usize>() as u32;
-        let stripe = Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
+        let stripe = Stripe::new(scheme)
+            .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
         let cut = stripe.cut_and_hash(&chunk).map_err(RpcError::internal)?;
-        Ok(cut.into_iter().map(|(piece, digest)| (piece, Shard { digest, chunk_length })).unzip())
+        Ok(cut
+            .into_iter()
+            .map(|(piece, digest)| {
+                (
+                    piece,
+                    Shard {
+                        digest,
+                        chunk_length,
+                    },
+                )
+            })
+            .unzip())
     };
-    tokio::task::spawn_blocking(cutting).await.map_err(RpcError::internal)?
+    tokio::task::spawn_blocking(cutting)
+        .await
+        .map_err(RpcError::internal)?
 }
 
 /// Checks that a put has the right form. Clients send whole chunks; data nodes send replicas or shards,
@@ -310,9 +404,10 @@ async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard
 fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), RpcError> {
     let wrong = |reason: &str| Err(RpcError::new(ErrorCode::BadRequest, reason));
     match request.shard {
-        Some(_) if from != Role::Data => {
-            Err(RpcError::new(ErrorCode::Denied, "clients must send whole chunks, not shards"))
-        }
+        Some(_) if from != Role::Data => Err(RpcError::new(
+            ErrorCode::Denied,
+            "clients must send whole chunks, not shards",
+        )),
         Some(_) if !scheme.is_striped() => wrong("a replicated pool does not accept shards"),
         Some(shard) if scheme.piece_length(shard.chunk_length) != request.length => {
             wrong("the shard's length does not match the length of its chunk")
@@ -332,11 +427,17 @@ fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), Rp
 fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(), RpcError> {
     let started = request.upload.started_ms();
     if started < disk.fenced_before_ms() {
-        let reason = format!("upload {} has expired: it started too long ago", request.upload);
+        let reason = format!(
+            "upload {} has expired: it started too long ago",
+            request.upload
+        );
         return Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again"));
     }
     if started > now_ms.saturating_add(UPLOAD_SKEW_MS) {
-        let reason = format!("upload {} has a start time more than an hour in the future", request.upload);
+        let reason = format!(
+            "upload {} has a start time more than an hour in the future",
+            request.upload
+        );
         return Err(RpcError::new(ErrorCode::BadRequest, reason).hint(
             "take the upload's start time from the cluster clock, which is sent with the cluster map",
         ));
@@ -362,8 +463,9 @@ async fn write(
     // Encoding is deterministic, so of two different shards for a slot, one is wrong. A shard that this node
     // encoded (`certain`) replaces a staged one, which no commit can rely on. Otherwise the stored shard is
     // kept if its bytes are intact.
-    let differs =
-        header.shard.is_some() && there.slot == header.slot && there.digest(&header.key()) != header.digest();
+    let differs = header.shard.is_some()
+        && there.slot == header.slot
+        && there.digest(&header.key()) != header.digest();
     if differs && certain && there.state == PieceState::Staged {
         tracing::warn!(
             name: "a_wrong_shard_that_was_staged_is_replaced",
@@ -372,8 +474,10 @@ async fn write(
         );
         disk.record_replaced(header.key());
     } else if differs && let Look::Good(_) = disk.look_in_turn(header.key()).await? {
-        let reason =
-            format!("slot {} of chunk {} already holds a different shard", header.slot, header.chunk);
+        let reason = format!(
+            "slot {} of chunk {} already holds a different shard",
+            header.slot, header.chunk
+        );
         return Err(RpcError::new(ErrorCode::BadReceipt, reason));
     }
     disk.put(header, parts, crc, cold).await
@@ -393,9 +497,19 @@ mod tests {
     const CHUNK: ChunkId = ChunkId([7; 32]);
 
     fn shard(content: &[u8]) -> PieceHeader {
-        let shard = Shard { digest: *blake3::hash(content).as_bytes(), chunk_length: 64 };
+        let shard = Shard {
+            digest: *blake3::hash(content).as_bytes(),
+            chunk_length: 64,
+        };
         let upload = UploadId::new(5, [1; 10]);
-        PieceHeader { pool: PoolId(1), chunk: CHUNK, slot: 2, upload, row_version: 1, shard: Some(shard) }
+        PieceHeader {
+            pool: PoolId(1),
+            chunk: CHUNK,
+            slot: 2,
+            upload,
+            row_version: 1,
+            shard: Some(shard),
+        }
     }
 
     async fn write_shard(
@@ -405,7 +519,9 @@ mod tests {
     ) -> Result<[u8; 32], ErrorCode> {
         let parts = (vec![Bytes::from_static(content)], crc32c::crc32c(content));
         let written = write(disk, shard(content), parts, false, certain).await;
-        written.map(|signed| signed.receipt.digest).map_err(|e| e.code)
+        written
+            .map(|signed| signed.receipt.digest)
+            .map_err(|e| e.code)
     }
 
     fn held(disk: &DiskStore) -> [u8; 32] {
@@ -418,19 +534,39 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         Superblock::format(folder.path()).unwrap();
         let (name, path) = ("d1".parse().unwrap(), folder.path().to_path_buf());
-        let config = DiskConfig { name, path, max_bytes: 256 << 20, weight: 100 };
+        let config = DiskConfig {
+            name,
+            path,
+            max_bytes: 256 << 20,
+            weight: 100,
+        };
         let disk = Arc::new(DiskStore::open(&config, ClusterId([1; 16])).unwrap());
         disk.set_id(DiskId(4));
         let digest = |content: &[u8]| *blake3::hash(content).as_bytes();
-        assert_eq!(write_shard(&disk, b"staged first", false).await, Ok(digest(b"staged first")));
+        assert_eq!(
+            write_shard(&disk, b"staged first", false).await,
+            Ok(digest(b"staged first"))
+        );
         let relayed = write_shard(&disk, b"relayed", false).await;
-        assert_eq!((relayed, held(&disk)), (Err(ErrorCode::BadReceipt), digest(b"staged first")));
-        assert_eq!(write_shard(&disk, b"right", true).await, Ok(digest(b"right")));
+        assert_eq!(
+            (relayed, held(&disk)),
+            (Err(ErrorCode::BadReceipt), digest(b"staged first"))
+        );
+        assert_eq!(
+            write_shard(&disk, b"right", true).await,
+            Ok(digest(b"right"))
+        );
         assert_eq!(held(&disk), digest(b"right"));
         // The commit may rely on the replaced shard's receipt, so the current shard is reported for
         // verification.
         let chunk = shard(b"").key();
-        disk.follow(vec![FeedItem::Committed { chunk, counted: vec![DiskId(4)] }], None);
+        disk.follow(
+            vec![FeedItem::Committed {
+                chunk,
+                counted: vec![DiskId(4)],
+            }],
+            None,
+        );
         let deadline = Instant::now() + Duration::from_secs(10);
         // The report is queued before the commit becomes visible to readers.
         while disk.locate(&chunk).unwrap().unwrap().state != PieceState::Live {
@@ -439,10 +575,17 @@ mod tests {
         }
         let doubted = disk.take_doubted(9);
         assert_eq!(
-            doubted.iter().map(|d| (d.key, d.slot, d.digest)).collect::<Vec<_>>(),
+            doubted
+                .iter()
+                .map(|d| (d.key, d.slot, d.digest))
+                .collect::<Vec<_>>(),
             [(chunk, 2, digest(b"right"))]
         );
-        assert_eq!(write_shard(&disk, b"another", true).await, Err(ErrorCode::BadReceipt), "it is committed");
+        assert_eq!(
+            write_shard(&disk, b"another", true).await,
+            Err(ErrorCode::BadReceipt),
+            "it is committed"
+        );
         assert_eq!(held(&disk), digest(b"right"));
     }
 }

@@ -27,14 +27,21 @@ impl ReadBuffers {
 
     /// Returns `length` bytes filled in by `read`, or `None` if `read` returns false. `read` must overwrite
     /// the whole buffer, which may hold another caller's data.
-    pub(crate) fn fill(&self, length: usize, read: impl FnOnce(&mut [u8]) -> bool) -> Option<Bytes> {
+    pub(crate) fn fill(
+        &self,
+        length: usize,
+        read: impl FnOnce(&mut [u8]) -> bool,
+    ) -> Option<Bytes> {
         // Allocate short reads exactly: a pooled buffer would exceed the response's memory reservation.
         if length != CACHED_PART {
             let mut bytes = vec![0; length];
             return read(&mut bytes).then(|| bytes.into());
         }
         let kept = self.free().pop();
-        let mut lent = Lent { bytes: kept.unwrap_or_else(|| vec![0; length]), home: self.clone() };
+        let mut lent = Lent {
+            bytes: kept.unwrap_or_else(|| vec![0; length]),
+            home: self.clone(),
+        };
         read(&mut lent.bytes).then(|| Bytes::from_owner(lent))
     }
 }
@@ -70,7 +77,11 @@ mod tests {
         let unacknowledged = filled(1).unwrap().slice(..2);
         drop(filled(2));
         assert_eq!(unacknowledged, [1, 1][..]);
-        assert_eq!(buffers.fill(CACHED_PART, |buffer| buffer[0] != 2), None, "it is the second one again");
+        assert_eq!(
+            buffers.fill(CACHED_PART, |buffer| buffer[0] != 2),
+            None,
+            "it is the second one again"
+        );
         drop((0..100).map(filled).collect::<Vec<_>>());
         assert_eq!(buffers.free().len(), MAX_IDLE_BUFFERS);
     }

@@ -29,7 +29,10 @@ pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
 pub(crate) fn local_timeout() -> RpcError {
-    RpcError::new(ErrorCode::Timeout, "timed out writing to the primary's local disk")
+    RpcError::new(
+        ErrorCode::Timeout,
+        "timed out writing to the primary's local disk",
+    )
 }
 
 /// The relays of one put.
@@ -75,12 +78,22 @@ impl Relays {
     ) {
         for &slot in request.relay.iter().take(row.slots.len()) {
             let disk = row.slots.get(usize::from(slot)).copied();
-            let unknown =
-                || RpcError::new(ErrorCode::BadRequest, format!("the replica set has no slot {slot}"));
+            let unknown = || {
+                RpcError::new(
+                    ErrorCode::BadRequest,
+                    format!("the replica set has no slot {slot}"),
+                )
+            };
             match disk.ok_or_else(unknown).and_then(|d| known.target(d)) {
                 Ok(target) => {
                     let shard = shards.get(usize::from(slot)).copied();
-                    let relayed = PutRequest { slot, length, shard, relay: Vec::new(), ..request.clone() };
+                    let relayed = PutRequest {
+                        slot,
+                        length,
+                        shard,
+                        relay: Vec::new(),
+                        ..request.clone()
+                    };
                     self.spawn(target, relayed);
                 }
                 Err(error) => self.failures.push(SlotFailure { slot, error }),
@@ -92,8 +105,14 @@ impl Relays {
         let (slot, endpoint, room) = (relayed.slot, self.endpoint.clone(), self.room.clone());
         let (parts, queue) = mpsc::unbounded_channel::<Bytes>();
         self.allowance = self.allowance.max(endpoint.allowance([&target]));
-        let relaying = async move { (slot, room.track(relay(&endpoint, &target, relayed, queue)).await) };
-        self.running.spawn(progress::inherit(self.progress.track(relaying)).in_current_span());
+        let relaying = async move {
+            (
+                slot,
+                room.track(relay(&endpoint, &target, relayed, queue)).await,
+            )
+        };
+        self.running
+            .spawn(progress::inherit(self.progress.track(relaying)).in_current_span());
         self.feeds.push(Feed { slot, parts });
     }
 
@@ -108,10 +127,16 @@ impl Relays {
             let _room = room;
             (
                 slot,
-                tokio::time::timeout(RELAY_TIMEOUT, writing).await.unwrap_or_else(|_| Err(local_timeout())),
+                tokio::time::timeout(RELAY_TIMEOUT, writing)
+                    .await
+                    .unwrap_or_else(|_| Err(local_timeout())),
             )
         };
-        self.running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
+        self.running.spawn(
+            writing
+                .instrument(wmall_traces::step("write and sync"))
+                .in_current_span(),
+        );
     }
 
     /// Sends a part of the chunk to all relays.
@@ -124,7 +149,9 @@ impl Relays {
     /// Sends each relay the shard for its slot.
     pub(crate) fn feed_each(&self, pieces: &[Bytes]) {
         for feed in &self.feeds {
-            let _ = pieces.get(usize::from(feed.slot)).map(|piece| feed.parts.send(piece.clone()));
+            let _ = pieces
+                .get(usize::from(feed.slot))
+                .map(|piece| feed.parts.send(piece.clone()));
         }
     }
 
@@ -135,12 +162,19 @@ impl Relays {
 
     /// Collects receipts and failures until all slots have finished, or until `wanted` receipts have arrived
     /// and the grace period for the rest has expired.
-    pub(crate) async fn receipts(mut self, wanted: usize) -> (Vec<SignedReceipt>, Vec<SlotFailure>) {
+    pub(crate) async fn receipts(
+        mut self,
+        wanted: usize,
+    ) -> (Vec<SignedReceipt>, Vec<SlotFailure>) {
         let mut receipts = Vec::new();
         loop {
             let next = self.running.join_next();
             let joined = if receipts.len() >= wanted {
-                match self.progress.timeout(STRAGGLER_GRACE + self.allowance, next).await {
+                match self
+                    .progress
+                    .timeout(STRAGGLER_GRACE + self.allowance, next)
+                    .await
+                {
                     Ok(joined) => joined,
                     // Late writes continue in the background. Their slots get repair tickets, and backfill
                     // then finds the pieces already stored.
@@ -169,20 +203,28 @@ async fn relay(
     mut queue: mpsc::UnboundedReceiver<Bytes>,
 ) -> Result<SignedReceipt, RpcError> {
     let length = relayed.length as usize;
-    let mut call = endpoint.open(target, &DataRequest::Put(relayed).into(), RELAY_TIMEOUT).await?;
+    let mut call = endpoint
+        .open(target, &DataRequest::Put(relayed).into(), RELAY_TIMEOUT)
+        .await?;
     let mut sent = 0;
     while let Some(part) = queue.recv().await {
         sent += part.len();
         call.write(part).await?;
     }
     if sent != length {
-        return Err(RpcError::new(ErrorCode::BadRequest, "the chunk was not received completely"));
+        return Err(RpcError::new(
+            ErrorCode::BadRequest,
+            "the chunk was not received completely",
+        ));
     }
     match call.finish().await?.response {
         Response::Put(outcome) => {
             let none = || RpcError::internal(format!("{} returned no receipt", target.node));
             outcome.receipts.into_iter().next().ok_or_else(none)
         }
-        _ => Err(RpcError::internal(format!("unexpected response from {} to a relayed put", target.node))),
+        _ => Err(RpcError::internal(format!(
+            "unexpected response from {} to a relayed put",
+            target.node
+        ))),
     }
 }

@@ -36,7 +36,13 @@ const ANNOUNCED: u64 = 40 * MIB;
 /// cannot use up the primary's whole allowance.
 const RELAYED: u64 = 4 * ANNOUNCED;
 /// Shared budget for received bytes and the shards encoded from them.
-const ARRIVED: Bounds = Bounds { room: 48 * MIB, most: 48 * MIB, kept: 8 * MIB, first: 8 * MIB, reserve: 0 };
+const ARRIVED: Bounds = Bounds {
+    room: 48 * MIB,
+    most: 48 * MIB,
+    kept: 8 * MIB,
+    first: 8 * MIB,
+    reserve: 0,
+};
 /// Bytes of memory reserved at a time.
 pub(crate) const STEP: usize = 256 << 10;
 /// How long a put waits for its principal's other puts to free up announced bytes: while no relay makes progress,
@@ -102,7 +108,13 @@ impl IntakeRoom {
     }
 
     fn new(most_announced: u64, relayed: bool) -> Arc<Self> {
-        let announced = Bounds { room: u64::MAX, most: most_announced, kept: 0, first: 0, reserve: 0 };
+        let announced = Bounds {
+            room: u64::MAX,
+            most: most_announced,
+            kept: 0,
+            first: 0,
+            reserve: 0,
+        };
         let (announced, arrived) = (Room::new(announced), Room::new(ARRIVED));
         Arc::new(Self {
             announced,
@@ -119,7 +131,10 @@ impl IntakeRoom {
     }
 
     fn others_wait(&self, holder: &Holder) -> bool {
-        self.queue().waiting.keys().any(|waiting| self.relayed || waiting != holder)
+        self.queue()
+            .waiting
+            .keys()
+            .any(|waiting| self.relayed || waiting != holder)
     }
 
     /// Admits a put that announces `bytes`, waiting until that fits within its principal's limit.
@@ -130,13 +145,26 @@ impl IntakeRoom {
     ) -> Result<Arc<PutReservation>, RpcError> {
         // A put that exceeds the limit by itself takes the principal's whole allowance.
         let bytes = bytes.min(self.most_announced);
-        let taking = self.relays.share(self.announced.take(holder.clone(), false, bytes, LONGEST_WAIT));
-        let announced = self.relays.timeout(ROOM_TIMEOUT, taking).await.ok().and_then(Result::ok);
+        let taking =
+            self.relays.share(
+                self.announced
+                    .take(holder.clone(), false, bytes, LONGEST_WAIT),
+            );
+        let announced = self
+            .relays
+            .timeout(ROOM_TIMEOUT, taking)
+            .await
+            .ok()
+            .and_then(Result::ok);
         let busy = || {
             let reason = format!("{holder} has too many puts in flight on this data node");
-            RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again")
+            RpcError::new(ErrorCode::Busy, reason)
+                .hint("send fewer chunks concurrently, and try again")
         };
-        let (_announced, arrived) = (announced.ok_or_else(busy)?, self.arrived.place(holder.clone(), false));
+        let (_announced, arrived) = (
+            announced.ok_or_else(busy)?,
+            self.arrived.place(holder.clone(), false),
+        );
         let mut queue = self.queue();
         let number = queue.next;
         queue.next += 1;
@@ -144,7 +172,15 @@ impl IntakeRoom {
         drop(queue);
         let (room, holder, begun) = (self.clone(), holder.clone(), Instant::now());
         let waited_ms = AtomicU64::new(0);
-        Ok(Arc::new(PutReservation { room, holder, number, begun, waited_ms, _announced, arrived }))
+        Ok(Arc::new(PutReservation {
+            room,
+            holder,
+            number,
+            begun,
+            waited_ms,
+            _announced,
+            arrived,
+        }))
     }
 }
 
@@ -163,7 +199,8 @@ impl PutReservation {
         }
         let (_waiting, since) = (Waiting::new(self), Instant::now());
         self.room.relays.share(self.wait_for(more)).await;
-        self.waited_ms.fetch_add(since.elapsed().as_millis() as u64, Ordering::Relaxed);
+        self.waited_ms
+            .fetch_add(since.elapsed().as_millis() as u64, Ordering::Relaxed);
     }
 
     async fn wait_for(&self, more: u64) {
@@ -186,14 +223,19 @@ impl PutReservation {
     pub(crate) fn check_pace(&self, received: u64) -> Result<(), RpcError> {
         let others_wait = self.room.others_wait(&self.holder);
         let waited = Duration::from_millis(self.waited_ms.load(Ordering::Relaxed));
-        if !is_too_slow(received, self.begun.elapsed().saturating_sub(waited), others_wait) {
+        if !is_too_slow(
+            received,
+            self.begun.elapsed().saturating_sub(waited),
+            others_wait,
+        ) {
             return Ok(());
         }
         let reason = format!(
             "the chunk is arriving at less than {} KiB/s while other puts are waiting",
             MIN_BYTES_PER_SECOND >> 10
         );
-        Err(RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again"))
+        Err(RpcError::new(ErrorCode::Busy, reason)
+            .hint("send fewer chunks concurrently, and try again"))
     }
 
     /// Records that the put needs no more memory.
@@ -227,7 +269,12 @@ struct Waiting<'a>(&'a PutReservation);
 
 impl<'a> Waiting<'a> {
     fn new(berth: &'a PutReservation) -> Self {
-        *berth.room.queue().waiting.entry(berth.holder.clone()).or_insert(0) += 1;
+        *berth
+            .room
+            .queue()
+            .waiting
+            .entry(berth.holder.clone())
+            .or_insert(0) += 1;
         Self(berth)
     }
 }
@@ -251,7 +298,10 @@ mod tests {
     use wmall_proto::identity::Actor;
 
     fn holder(name: &str) -> Holder {
-        Arc::new(Actor { role: Role::Client, name: name.parse().unwrap() })
+        Arc::new(Actor {
+            role: Role::Client,
+            name: name.parse().unwrap(),
+        })
     }
 
     #[test]
@@ -271,14 +321,18 @@ mod tests {
         for _ in 0..2 {
             berths.push(room.begin(&byzantine, 16 * MIB).await.unwrap());
         }
-        let third = tokio::time::timeout(Duration::from_millis(50), room.begin(&byzantine, 16 * MIB)).await;
+        let third =
+            tokio::time::timeout(Duration::from_millis(50), room.begin(&byzantine, 16 * MIB)).await;
         assert!(third.is_err(), "it waits for its own");
         for berth in &berths {
             berth.reach(STEP as u64).await;
         }
         let put = room.begin(&other, 39 * MIB).await.unwrap();
         put.reach(39 * MIB).await;
-        assert_eq!(room.arrived.standing(&byzantine).room, 39 * MIB + 2 * STEP as u64);
+        assert_eq!(
+            room.arrived.standing(&byzantine).room,
+            39 * MIB + 2 * STEP as u64
+        );
     }
 
     #[tokio::test]
@@ -289,7 +343,10 @@ mod tests {
         for n in 0..all {
             let (room, barrier) = (room.clone(), barrier.clone());
             running.spawn(async move {
-                let berth = room.begin(&holder(&format!("user-{n}")), 16 * MIB).await.unwrap();
+                let berth = room
+                    .begin(&holder(&format!("user-{n}")), 16 * MIB)
+                    .await
+                    .unwrap();
                 berth.reach(5 * MIB).await;
                 // Every put now holds some memory, and together they need more than the budget.
                 barrier.wait().await;
@@ -313,7 +370,8 @@ mod tests {
         let more = room.begin(&holder("more"), 16 * MIB).await.unwrap();
         more.reach(8 * MIB).await;
         let late = room.begin(&holder("late"), 4 * MIB).await.unwrap();
-        Arc::get_mut(&mut slow).unwrap().begun = Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
+        Arc::get_mut(&mut slow).unwrap().begun =
+            Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
         assert!(slow.check_pace(0).is_ok(), "nobody waits");
         let waiting = tokio::spawn(async move { late.reach(4 * MIB).await });
         while room.queue().waiting.is_empty() {
@@ -328,7 +386,10 @@ mod tests {
     #[tokio::test]
     async fn slow_relay_yields_to_relays_of_the_same_primary() {
         let primary = holder("data-1");
-        for (room, slow_for_its_own) in [(IntakeRoom::of_users(), false), (IntakeRoom::of_relays(), true)] {
+        for (room, slow_for_its_own) in [
+            (IntakeRoom::of_users(), false),
+            (IntakeRoom::of_relays(), true),
+        ] {
             *room.queue().waiting.entry(primary.clone()).or_insert(0) += 1;
             assert_eq!(room.others_wait(&primary), slow_for_its_own);
             assert!(room.others_wait(&holder("data-2")));

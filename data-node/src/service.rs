@@ -22,7 +22,9 @@ use wmall_runtime::live;
 use wmall_runtime::metrics::CallMetrics;
 use wmall_runtime::ops::Telemetry;
 use wmall_runtime::report::report;
-use wmall_transport::{Body, Handler, Holder, Incoming, Peer, Rate, Rates, Replier, Reservation, Room};
+use wmall_transport::{
+    Body, Handler, Holder, Incoming, Peer, Rate, Rates, Replier, Reservation, Room,
+};
 
 use self::call::{Call, Shown};
 use crate::corrupt::BadPiece;
@@ -35,13 +37,28 @@ use crate::put::PutHandler;
 use crate::read_buffers::ReadBuffers;
 
 /// Concurrency limits for reading parts of pieces.
-const READS: Bounds = Bounds { room: 64, most: 40, kept: 24, first: 4, reserve: 16 };
+const READS: Bounds = Bounds {
+    room: 64,
+    most: 40,
+    kept: 24,
+    first: 4,
+    reserve: 16,
+};
 /// Concurrency limits for `CheckPiece` and `ClaimPiece` requests, each of which reads and hashes a whole piece.
-const CHECKS: Bounds = Bounds { room: 16, most: 4, kept: 8, first: 2, reserve: 4 };
+const CHECKS: Bounds = Bounds {
+    room: 16,
+    most: 4,
+    kept: 8,
+    first: 2,
+    reserve: 4,
+};
 /// How long a read or check waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
-const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
+const DOUBTS: Rate = Rate {
+    a_second: 5,
+    burst: 100,
+};
 
 /// Concurrency limits, rate limit and buffers that all reads share.
 pub(crate) struct ReadRooms {
@@ -54,7 +71,12 @@ pub(crate) struct ReadRooms {
 impl ReadRooms {
     pub(crate) fn new() -> Self {
         let (doubts, buffers) = Default::default();
-        Self { reads: Room::new(READS), checks: Room::new(CHECKS), doubts, buffers }
+        Self {
+            reads: Room::new(READS),
+            checks: Room::new(CHECKS),
+            doubts,
+            buffers,
+        }
     }
 }
 
@@ -63,11 +85,22 @@ impl ReadRooms {
 /// Move the permit into the thread that reads. A cancelled caller must not release it while a hung disk still
 /// blocks that thread.
 async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder>, RpcError> {
-    let turn = room.take(holder.clone(), holder.role.is_privileged(), 1, PERMIT_TIMEOUT).await;
+    let turn = room
+        .take(
+            holder.clone(),
+            holder.role.is_privileged(),
+            1,
+            PERMIT_TIMEOUT,
+        )
+        .await;
     let busy = |_| {
-        RpcError::new(ErrorCode::Busy, format!("{holder} has too many reads in flight on this data node"))
+        RpcError::new(
+            ErrorCode::Busy,
+            format!("{holder} has too many reads in flight on this data node"),
+        )
     };
-    turn.map_err(busy).map_err(|e| e.hint("send fewer requests concurrently, and try again"))
+    turn.map_err(busy)
+        .map_err(|e| e.hint("send fewer requests concurrently, and try again"))
 }
 
 /// State shared by all RPC handlers.
@@ -106,27 +139,44 @@ impl Service {
                 return replier.conclude(sent).await;
             }
             DataRequest::ReadLeaf(read) => self.read_leaf(&holder, read).await,
-            DataRequest::PutBatch(puts) => {
-                replier.reporting(self.puts.put_batch(&holder, puts, &mut body)).await.map(Response::PutBatch)
-            }
-            DataRequest::ClaimPiece(put) => {
-                self.puts.claim(holder.role, put, turn(&self.rooms.checks, &holder)).await.map(Response::Put)
-            }
-            DataRequest::Put(put) => {
-                replier.reporting(self.puts.put(&holder, put, &mut body)).await.map(Response::Put)
-            }
-            DataRequest::Attest(AttestRequest { disk, slot, pool, chunk, nonce }) => {
-                self.attest(&peer.node, PoolChunk { pool, chunk }, (disk, slot), nonce)
-            }
+            DataRequest::PutBatch(puts) => replier
+                .reporting(self.puts.put_batch(&holder, puts, &mut body))
+                .await
+                .map(Response::PutBatch),
+            DataRequest::ClaimPiece(put) => self
+                .puts
+                .claim(holder.role, put, turn(&self.rooms.checks, &holder))
+                .await
+                .map(Response::Put),
+            DataRequest::Put(put) => replier
+                .reporting(self.puts.put(&holder, put, &mut body))
+                .await
+                .map(Response::Put),
+            DataRequest::Attest(AttestRequest {
+                disk,
+                slot,
+                pool,
+                chunk,
+                nonce,
+            }) => self.attest(&peer.node, PoolChunk { pool, chunk }, (disk, slot), nonce),
             DataRequest::Challenge(challenge) => self.challenge(&holder, challenge).await,
             DataRequest::ListPieces(ListRequest { disk, after }) => {
                 let disks = self.disks.clone();
                 let listing = move || inventory::page(&disks, disk, after.as_ref());
-                let listed = tokio::task::spawn_blocking(listing).await.map_err(RpcError::internal);
+                let listed = tokio::task::spawn_blocking(listing)
+                    .await
+                    .map_err(RpcError::internal);
                 listed.and_then(|page| page).map(Response::Pieces)
             }
-            DataRequest::CheckPiece(CheckRequest { pool, chunk, disk, slot, digest }) => {
-                self.check(&holder, PoolChunk { pool, chunk }, disk, slot, digest).await
+            DataRequest::CheckPiece(CheckRequest {
+                pool,
+                chunk,
+                disk,
+                slot,
+                digest,
+            }) => {
+                self.check(&holder, PoolChunk { pool, chunk }, disk, slot, digest)
+                    .await
             }
         };
         let ok = answer.is_ok();
@@ -142,7 +192,9 @@ impl Service {
         disk: Option<DiskId>,
         slot: Option<u8>,
     ) -> Result<Option<(Arc<DiskStore>, PieceLocation)>, RpcError> {
-        let asked = |store: &&Arc<DiskStore>| disk.is_none() || store.id().is_none_or(|id| Some(id) == disk);
+        let asked = |store: &&Arc<DiskStore>| {
+            disk.is_none() || store.id().is_none_or(|id| Some(id) == disk)
+        };
         for disk in self.disks.iter().filter(asked) {
             let fits = |l: &PieceLocation| slot.is_none_or(|slot| l.fits(slot));
             if let Some(located) = disk.locate(key)?.filter(fits) {
@@ -156,14 +208,20 @@ impl Service {
     fn deny(&self, key: &PoolChunk) -> Result<(), RpcError> {
         #[cfg(feature = "testing")]
         if crate::injected::active().withhold {
-            return Err(RpcError::not_found(format!("piece of chunk {} on this node", key.chunk)));
+            return Err(RpcError::not_found(format!(
+                "piece of chunk {} on this node",
+                key.chunk
+            )));
         }
         let _ = key;
         Ok(())
     }
 
     async fn challenge(&self, holder: &Holder, challenge: Challenge) -> Result<Response, RpcError> {
-        let key = PoolChunk { pool: challenge.pool, chunk: challenge.chunk };
+        let key = PoolChunk {
+            pool: challenge.pool,
+            chunk: challenge.chunk,
+        };
         self.deny(&key)?;
         let disk = self.disk(challenge.disk)?.clone();
         let turn = turn(&self.rooms.reads, holder).await?;
@@ -173,7 +231,9 @@ impl Service {
             drop(turn);
             answer
         };
-        let answer = tokio::task::spawn_blocking(answering).await.map_err(RpcError::internal)?;
+        let answer = tokio::task::spawn_blocking(answering)
+            .await
+            .map_err(RpcError::internal)?;
         if answer.as_ref().is_err_and(|e| e.code == ErrorCode::Corrupt) {
             self.report(disk, key, None);
         }
@@ -253,9 +313,17 @@ impl Service {
     /// Asks the metadata nodes to compare a shard with the committed digest. Reports beyond the rate limit
     /// are dropped.
     fn report_doubted(&self, disk: Arc<DiskStore>, key: PoolChunk, located: &PieceLocation) {
-        let mut doubts = self.rooms.doubts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut doubts = self
+            .rooms
+            .doubts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if doubts.take(&(), DOUBTS) {
-            let doubted = DoubtedPiece { key, slot: located.slot, digest: located.digest(&key) };
+            let doubted = DoubtedPiece {
+                key,
+                slot: located.slot,
+                digest: located.digest(&key),
+            };
             self.report(disk, key, Some(doubted));
         }
     }
@@ -268,10 +336,22 @@ impl Service {
     /// Queues a report of a missing piece, if the replica set assigns it to a clean slot on this node. The
     /// metadata nodes create a repair ticket only if the chunk is committed. Dirty slots are skipped, since
     /// backfill checks them anyway.
-    fn report_if_ours(&self, by: &NodeName, key: PoolChunk, disk: Option<DiskId>, slot: Option<u8>) {
+    fn report_if_ours(
+        &self,
+        by: &NodeName,
+        key: PoolChunk,
+        disk: Option<DiskId>,
+        slot: Option<u8>,
+    ) {
         let known = self.puts.known();
-        let Some((_, row)) = known.topology.row_of(key.pool, &key.chunk) else { return };
-        let striped = known.topology.pools.get(&key.pool).is_some_and(|t| t.pool.scheme.is_striped());
+        let Some((_, row)) = known.topology.row_of(key.pool, &key.chunk) else {
+            return;
+        };
+        let striped = known
+            .topology
+            .pools
+            .get(&key.pool)
+            .is_some_and(|t| t.pool.scheme.is_striped());
         let ours = |store: &&Arc<DiskStore>| {
             let id = store.id().filter(|&id| disk.is_none_or(|disk| disk == id));
             let own = id.and_then(|id| row.clean_slot_of(id));
@@ -285,7 +365,12 @@ impl Service {
 
 impl Handler for Service {
     async fn handle(&self, call: Incoming) {
-        let Incoming { peer, request, body, replier } = call;
+        let Incoming {
+            peer,
+            request,
+            body,
+            replier,
+        } = call;
         let (kind, started) = (request.kind(), Instant::now());
         // Relayed puts count as client activity. Reads by other data nodes (backfill) and requests from
         // metadata nodes do not.
@@ -299,16 +384,24 @@ impl Handler for Service {
             Call::Other(MetadataRequest::GetTopology { known }) => {
                 let map = self.puts.known();
                 let topology = (map.topology.version > known).then(|| map.encoded());
-                let reply = TopologyReply { topology, suspects: None, now_ms: self.puts.now_ms() };
+                let reply = TopologyReply {
+                    topology,
+                    suspects: None,
+                    now_ms: self.puts.now_ms(),
+                };
                 replier.send(Ok(Response::Topology(reply))).await;
                 true
             }
             Call::Other(MetadataRequest::Probe(nodes)) => {
-                replier.send(Ok(Response::Probed(self.puts.endpoint.probe(nodes).await))).await;
+                replier
+                    .send(Ok(Response::Probed(self.puts.endpoint.probe(nodes).await)))
+                    .await;
                 true
             }
             Call::Other(MetadataRequest::Report) => {
-                replier.send(Ok(Response::Report(Box::new(report(&self.telemetry))))).await;
+                replier
+                    .send(Ok(Response::Report(Box::new(report(&self.telemetry)))))
+                    .await;
                 true
             }
             Call::Other(MetadataRequest::ChangeSetting { key, value }) => {
@@ -319,7 +412,9 @@ impl Handler for Service {
             }
             Call::Other(_) => {
                 let reason = "this is a data node; send this request to a metadata node";
-                replier.send(Err(RpcError::new(ErrorCode::BadRequest, reason))).await;
+                replier
+                    .send(Err(RpcError::new(ErrorCode::BadRequest, reason)))
+                    .await;
                 false
             }
         };

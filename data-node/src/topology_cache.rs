@@ -36,16 +36,28 @@ pub(crate) struct TopologyCache {
 impl TopologyCache {
     /// Creates a cache from a previously saved map, which the first map received will replace.
     pub(crate) fn new(topology: Topology) -> Self {
-        let known =
-            TopologyView { topology: Arc::new(topology), suspects: Arc::default(), encoded: Arc::default() };
+        let known = TopologyView {
+            topology: Arc::new(topology),
+            suspects: Arc::default(),
+            encoded: Arc::default(),
+        };
         let (known, level) = (RwLock::new(known), Mutex::new(CapacityLevel::Safe));
-        Self { known, doubted: AtomicBool::new(true), level, time: Mutex::default() }
+        Self {
+            known,
+            doubted: AtomicBool::new(true),
+            level,
+            time: Mutex::default(),
+        }
     }
 
     /// Returns the map version to send in requests, or 0 to request the full map if the cached one may be
     /// invalid.
     pub(crate) fn version(&self) -> u64 {
-        if self.doubted.load(Ordering::Acquire) { 0 } else { self.get().topology.version }
+        if self.doubted.load(Ordering::Acquire) {
+            0
+        } else {
+            self.get().topology.version
+        }
     }
 
     /// Returns the cluster time in milliseconds since the Unix epoch, extrapolated from the last value
@@ -89,11 +101,18 @@ impl TopologyCache {
     }
 
     pub(crate) fn get(&self) -> TopologyView {
-        self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.known
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     pub(crate) fn update(&self, reply: TopologyReply) -> Result<(), RpcError> {
-        let topology = reply.topology.map(|map| map.decode()).transpose().map_err(RpcError::internal)?;
+        let topology = reply
+            .topology
+            .map(|map| map.decode())
+            .transpose()
+            .map_err(RpcError::internal)?;
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(topology) = topology
             && (topology.version > known.topology.version || self.doubted.load(Ordering::Acquire))
@@ -126,7 +145,12 @@ impl TopologyCache {
 impl TopologyView {
     /// Returns whether this map has a revocation that the map in `reply` lacks.
     pub(crate) fn has_revocations_beyond(&self, reply: &TopologyReply) -> bool {
-        let Some(newest) = self.topology.revoked.iter().max_by_key(|revocation| revocation.at_ms) else {
+        let Some(newest) = self
+            .topology
+            .revoked
+            .iter()
+            .max_by_key(|revocation| revocation.at_ms)
+        else {
             return false;
         };
         reply
@@ -138,7 +162,9 @@ impl TopologyView {
 
     /// Returns the map in its wire encoding.
     pub(crate) fn encoded(&self) -> EncodedMap {
-        self.encoded.get_or_init(|| EncodedMap::of(&self.topology)).clone()
+        self.encoded
+            .get_or_init(|| EncodedMap::of(&self.topology))
+            .clone()
     }
 
     /// Returns a chunk's replica set. Fails with `StaleRow` if its version is not `version`.
@@ -148,14 +174,16 @@ impl TopologyView {
         chunk: &wmall_proto::ChunkId,
         version: u64,
     ) -> Result<&PgRow, RpcError> {
-        let unknown = || RpcError::not_found(format!("pool number {} in this node's cluster map", pool.0));
+        let unknown =
+            || RpcError::not_found(format!("pool number {} in this node's cluster map", pool.0));
         let (_, row) = self.topology.row_of(pool, chunk).ok_or_else(unknown)?;
         if row.version != version {
             let reason = format!(
                 "the replica set is at version {} on this node, but the request uses version {version}",
                 row.version
             );
-            return Err(RpcError::new(ErrorCode::StaleRow, reason).hint("refresh the cluster map and retry"));
+            return Err(RpcError::new(ErrorCode::StaleRow, reason)
+                .hint("refresh the cluster map and retry"));
         }
         Ok(row)
     }

@@ -39,8 +39,13 @@ pub(crate) fn save(folder: &Path, cluster: ClusterId, map: &Topology) -> std::io
 }
 
 /// Returns the newest valid map in these directories, if there is one.
-pub(crate) fn newest<'a>(folders: impl Iterator<Item = &'a Path>, cluster: ClusterId) -> Option<Topology> {
-    folders.filter_map(|folder| load(folder, cluster)).max_by_key(|map| map.version)
+pub(crate) fn newest<'a>(
+    folders: impl Iterator<Item = &'a Path>,
+    cluster: ClusterId,
+) -> Option<Topology> {
+    folders
+        .filter_map(|folder| load(folder, cluster))
+        .max_by_key(|map| map.version)
 }
 
 fn load(folder: &Path, cluster: ClusterId) -> Option<Topology> {
@@ -66,12 +71,19 @@ mod tests {
         let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let folders = || [a.path(), b.path()].into_iter();
         let cluster = ClusterId([7; 16]);
-        let map = |version| Topology { version, ..Topology::empty() };
+        let map = |version| Topology {
+            version,
+            ..Topology::empty()
+        };
         assert_eq!(newest(folders(), cluster), None);
         save(a.path(), cluster, &map(5)).unwrap();
         save(b.path(), cluster, &map(6)).unwrap();
         assert_eq!(newest(folders(), cluster), Some(map(6)));
-        assert_eq!(newest(folders(), ClusterId([8; 16])), None, "another cluster's");
+        assert_eq!(
+            newest(folders(), ClusterId([8; 16])),
+            None,
+            "another cluster's"
+        );
         let path = b.path().join(FILE);
         let good = fs::read(&path).unwrap();
         for at in 0..good.len() {

@@ -57,7 +57,9 @@ impl Drop for Exported {
 
 impl Exported {
     pub(crate) async fn send(&self, replier: &mut Replier) -> Result<(), RpcError> {
-        let mut file = tokio::fs::File::open(&self.0).await.map_err(RpcError::internal)?;
+        let mut file = tokio::fs::File::open(&self.0)
+            .await
+            .map_err(RpcError::internal)?;
         let length = file.metadata().await.map_err(RpcError::internal)?.len();
         replier.start(Response::Snapshot { length }).await?;
         loop {
@@ -81,21 +83,36 @@ impl Backups {
             let exported = Exported(path);
             snapshots.write(&state, &exported.0).map(|_| exported)
         });
-        exported.await.map_err(RpcError::internal)?.map_err(RpcError::internal)
+        exported
+            .await
+            .map_err(RpcError::internal)?
+            .map_err(RpcError::internal)
     }
 
     /// Lists this member's Raft snapshots and the files in its backup directory.
     pub(crate) fn list(&self) -> Result<Vec<SnapshotInfo>, RpcError> {
         let mut all = Vec::new();
-        let folders = [(Some(self.snapshots.folder()), false), (self.config.as_ref().map(|c| &*c.dir), true)];
+        let folders = [
+            (Some(self.snapshots.folder()), false),
+            (self.config.as_ref().map(|c| &*c.dir), true),
+        ];
         for (folder, backup) in folders {
             let Some(folder) = folder else { continue };
             for path in snapshot_files(folder).map_err(RpcError::internal)? {
-                let Ok(meta) = fs::metadata(&path) else { continue };
-                let written = meta.modified().ok().and_then(|t| t.duration_since(std::time::UNIX_EPOCH).ok());
+                let Ok(meta) = fs::metadata(&path) else {
+                    continue;
+                };
+                let written = meta
+                    .modified()
+                    .ok()
+                    .and_then(|t| t.duration_since(std::time::UNIX_EPOCH).ok());
                 all.push(SnapshotInfo {
                     member: self.member.clone(),
-                    name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+                    name: path
+                        .file_name()
+                        .unwrap_or_default()
+                        .to_string_lossy()
+                        .into_owned(),
                     backup,
                     bytes: meta.len(),
                     written_ms: written.map_or(0, |d| d.as_millis() as u64),
@@ -147,26 +164,38 @@ pub(crate) async fn run(
         tokio::time::sleep(POLL_INTERVAL.min(every)).await;
         let (folder, own) = (config.dir.clone(), member.clone());
         let looking = tokio::task::spawn_blocking(move || newest_of(&folder, &own));
-        let newest =
-            looking.await.map_err(|e| e.to_string()).and_then(|newest| newest.map_err(|e| e.to_string()));
+        let newest = looking
+            .await
+            .map_err(|e| e.to_string())
+            .and_then(|newest| newest.map_err(|e| e.to_string()));
         watch.looked(newest.clone());
         if next <= Instant::now() {
             let begun = Instant::now();
             let task = wmall_traces::task("backup verification", None, None);
-            last = read_back(&config.dir, &member, last, &snapshots, &watch).instrument(task).await;
+            last = read_back(&config.dir, &member, last, &snapshots, &watch)
+                .instrument(task)
+                .await;
             next = Instant::now() + begun.elapsed() * VERIFY_PAUSE_FACTOR;
         }
         let since_try = (tried.elapsed().as_millis() as u64, failed);
-        let is_due = watch::is_due(every_ms, clock.now_ms(), newest.unwrap_or_default(), since_try);
+        let is_due = watch::is_due(
+            every_ms,
+            clock.now_ms(),
+            newest.unwrap_or_default(),
+            since_try,
+        );
         if !is_due || clock.is_pending() {
             continue;
         }
         let (config, member) = (config.clone(), member.clone());
         let (state, snapshots, now_ms) = (state.clone(), snapshots.clone(), clock.now_ms());
         let task = wmall_traces::task("backup", None, None);
-        let writing = move || task.in_scope(|| backup_once(&config, &member, (&state, &snapshots), now_ms));
+        let writing =
+            move || task.in_scope(|| backup_once(&config, &member, (&state, &snapshots), now_ms));
         let written = tokio::task::spawn_blocking(writing).await;
-        let written = written.map_err(|e| e.to_string()).and_then(|w| w.map_err(|e| shown(&e)));
+        let written = written
+            .map_err(|e| e.to_string())
+            .and_then(|w| w.map_err(|e| shown(&e)));
         (tried, failed) = (Instant::now(), written.is_err());
         match &written {
             Ok(path) => tracing::info!(
@@ -196,12 +225,26 @@ async fn read_back(
     let (folder, member, snapshots) = (folder.to_path_buf(), member.to_string(), snapshots.clone());
     let reading = tokio::task::spawn_blocking(move || {
         let files = own_files(&folder, &member).ok()?;
-        let next = files.iter().find(|file| Some(*file) > last.as_ref()).or(files.first()).cloned();
-        let checked = next.map(|file| (snapshots.check(&file).map(drop).map_err(|e| shown(&e)), file));
+        let next = files
+            .iter()
+            .find(|file| Some(*file) > last.as_ref())
+            .or(files.first())
+            .cloned();
+        let checked = next.map(|file| {
+            (
+                snapshots.check(&file).map(drop).map_err(|e| shown(&e)),
+                file,
+            )
+        });
         Some((files, checked))
     });
     let (files, checked) = reading.await.ok()??;
-    let name = |file: &PathBuf| file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let name = |file: &PathBuf| {
+        file.file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
     watch.retain(|damaged| files.iter().any(|file| name(file) == damaged));
     let (outcome, file) = checked?;
     // A file that has disappeared in the meantime was pruned, not damaged.
@@ -228,7 +271,11 @@ fn own_files(folder: &Path, member: &str) -> std::io::Result<Vec<PathBuf>> {
 ///
 /// A missing directory is not an error, since the first backup creates it. A file in its place is an error.
 fn newest_of(folder: &Path, member: &str) -> std::io::Result<Option<u64>> {
-    Ok(own_files(folder, member)?.iter().filter_map(|file| named(file)).map(|(at, _)| at).max())
+    Ok(own_files(folder, member)?
+        .iter()
+        .filter_map(|file| named(file))
+        .map(|(at, _)| at)
+        .max())
 }
 
 /// Parses the timestamp and member name from a file name chosen by `backup_once`.
@@ -269,7 +316,9 @@ fn backup_once(
     snapshots.write(state, &local.0)?;
     fs::create_dir_all(&config.dir)?;
     let temporary = config.dir.join(format!("{member}.new"));
-    let written = copy(&local.0, &temporary).map_err(Into::into).and_then(|()| snapshots.check(&temporary));
+    let written = copy(&local.0, &temporary)
+        .map_err(Into::into)
+        .and_then(|()| snapshots.check(&temporary));
     // On a full volume, a partial file would take up space that the next attempt needs.
     let meta = written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     let index = meta.last_log_id.map_or(0, |id| id.index);
@@ -336,29 +385,53 @@ pub async fn restore(
     let cluster: ClusterId = Identity::load(&config.raw.identity_dir)?.cluster();
     let summary = verify(file)?;
     if summary.cluster != cluster.to_string() {
-        return Err(SnapshotError::WrongCluster { path: file.display().to_string() }.into());
+        return Err(SnapshotError::WrongCluster {
+            path: file.display().to_string(),
+        }
+        .into());
     }
     crate::init::ask_others(config).await?;
     crate::init::prepare(config)?;
     let folder = &config.raw.data_dir;
-    let snapshots = SnapshotFolder::open(&folder.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
+    let snapshots =
+        SnapshotFolder::open(&folder.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
     let state = State::open(crate::view::anew(&folder.join("view"))?)?;
     let meta = snapshots.restore(file, &state)?;
     let member = |m: &crate::config::MemberEntry| {
         let incarnation = Born::restored(m.id, life).incarnation;
-        (m.id, Member { name: m.name.to_string(), address: m.address.clone(), incarnation })
+        (
+            m.id,
+            Member {
+                name: m.name.to_string(),
+                address: m.address.clone(),
+                incarnation,
+            },
+        )
     };
-    let members: std::collections::BTreeMap<u64, Member> = config.raw.members.iter().map(member).collect();
+    let members: std::collections::BTreeMap<u64, Member> =
+        config.raw.members.iter().map(member).collect();
     let ids = members.keys().copied().collect();
-    state.begin_again(Membership { configs: vec![ids], nodes: members })?;
+    state.begin_again(Membership {
+        configs: vec![ids],
+        nodes: members,
+    })?;
     snapshots.save(&state)?;
     // New elections must use terms above that of the snapshot's last entry.
-    let mut log = LogStore::open(&folder.join("raft"), cluster.0, config.id, config.raw.name.as_str())?;
+    let mut log = LogStore::open(
+        &folder.join("raft"),
+        cluster.0,
+        config.id,
+        config.raw.name.as_str(),
+    )?;
     let term = meta.last_log_id.map_or(0, |id| id.leader_id.term);
-    log.save_vote(&Vote::new(term, config.id)).await.map_err(|e| RestoreError::Vote(e.to_string()))?;
+    log.save_vote(&Vote::new(term, config.id))
+        .await
+        .map_err(|e| RestoreError::Vote(e.to_string()))?;
     // Start the log after the snapshot, so that a state database older than the snapshot is not trusted.
     if let Some(last) = meta.last_log_id {
-        log.purge(last).await.map_err(|e| RestoreError::Vote(e.to_string()))?;
+        log.purge(last)
+            .await
+            .map_err(|e| RestoreError::Vote(e.to_string()))?;
     }
     crate::init::finish(config, Born::restored(config.id, life))?;
     Ok((summary, life))
@@ -379,14 +452,29 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let newest = |member| newest_of(folder.path(), member).ok();
         assert_eq!(newest("metadata-1"), Some(None));
-        for (at, member) in
-            [(7, "metadata-1"), (9, "metadata-1"), (11, "other-metadata-1"), (12, "metadata-2")]
-        {
-            std::fs::write(folder.path().join(format!("{at:013}-{:020}-{member}.snap", 5)), "x").unwrap();
+        for (at, member) in [
+            (7, "metadata-1"),
+            (9, "metadata-1"),
+            (11, "other-metadata-1"),
+            (12, "metadata-2"),
+        ] {
+            std::fs::write(
+                folder
+                    .path()
+                    .join(format!("{at:013}-{:020}-{member}.snap", 5)),
+                "x",
+            )
+            .unwrap();
         }
         std::fs::write(folder.path().join("metadata-1.new"), "x").unwrap();
-        assert_eq!((newest("metadata-1"), newest("metadata-3")), (Some(Some(9)), Some(None)));
-        assert_eq!(newest_of(&folder.path().join("gone"), "metadata-1").ok(), Some(None));
+        assert_eq!(
+            (newest("metadata-1"), newest("metadata-3")),
+            (Some(Some(9)), Some(None))
+        );
+        assert_eq!(
+            newest_of(&folder.path().join("gone"), "metadata-1").ok(),
+            Some(None)
+        );
         assert!(
             newest_of(&folder.path().join("metadata-1.new"), "metadata-1").is_err(),
             "a file in its place"
@@ -407,7 +495,13 @@ mod tests {
         let files = |dir: &Path| fs::read_dir(dir).unwrap().count();
         let path = backup_once(&config("backups"), "metadata-1", (&state, &snapshots), 7).unwrap();
         assert!(snapshots.check(&path).is_ok());
-        assert_eq!((files(&folder.path().join("backups")), files(snapshots.folder())), (1, 0));
+        assert_eq!(
+            (
+                files(&folder.path().join("backups")),
+                files(snapshots.folder())
+            ),
+            (1, 0)
+        );
         // Unwritable directories: a file is in place of the directory, or a directory in place of the
         // temporary file.
         fs::write(folder.path().join("file"), "x").unwrap();
@@ -420,8 +514,15 @@ mod tests {
 
     #[test]
     fn pruning_keeps_the_newest_backup_of_each_member() {
-        let file = |at: u64, member: &str| PathBuf::from(format!("{at:013}-{:020}-{member}.snap", at));
-        let files = [file(1, "m-1"), file(2, "m-2"), file(3, "m-2"), file(4, "m-3"), file(5, "m-3")];
+        let file =
+            |at: u64, member: &str| PathBuf::from(format!("{at:013}-{:020}-{member}.snap", at));
+        let files = [
+            file(1, "m-1"),
+            file(2, "m-2"),
+            file(3, "m-2"),
+            file(4, "m-3"),
+            file(5, "m-3"),
+        ];
         assert_eq!(files_to_prune(&files, 2), [&files[1]]);
         assert_eq!(files_to_prune(&files, 9), Vec::<&PathBuf>::new());
         assert_eq!(newest_of(Path::new("/nowhere"), "m-1").unwrap(), None);

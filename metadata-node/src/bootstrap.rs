@@ -53,8 +53,16 @@ fn judge(
         }
         lives.insert(name, incarnation);
     }
-    let silent: Vec<NodeName> = others.iter().filter(|name| !lives.contains_key(*name)).cloned().collect();
-    Ok(if silent.is_empty() { Verdict::Begin(lives) } else { Verdict::Wait(silent) })
+    let silent: Vec<NodeName> = others
+        .iter()
+        .filter(|name| !lives.contains_key(*name))
+        .cloned()
+        .collect();
+    Ok(if silent.is_empty() {
+        Verdict::Begin(lives)
+    } else {
+        Verdict::Wait(silent)
+    })
 }
 
 /// Waits until this node is part of the cluster. Fails if a cluster exists that does not include it.
@@ -92,10 +100,22 @@ pub(crate) async fn begin(
     Ok(())
 }
 
-async fn initialize(config: &Config, born: Born, lives: &BTreeMap<NodeName, Incarnation>, raft: &Raft) {
+async fn initialize(
+    config: &Config,
+    born: Born,
+    lives: &BTreeMap<NodeName, Incarnation>,
+    raft: &Raft,
+) {
     let member = |m: &crate::config::MemberEntry| {
         let incarnation = lives.get(&m.name).copied().unwrap_or(born.incarnation);
-        (m.id, Member { name: m.name.to_string(), address: m.address.clone(), incarnation })
+        (
+            m.id,
+            Member {
+                name: m.name.to_string(),
+                address: m.address.clone(),
+                incarnation,
+            },
+        )
     };
     let members: BTreeMap<u64, Member> = config.raw.members.iter().map(member).collect();
     match raft.initialize(members).await {
@@ -115,23 +135,54 @@ mod tests {
 
     #[test]
     fn bootstrap_needs_all_members_and_no_existing_cluster() {
-        let born = Born { id: 2, incarnation: Incarnation([2; 16]) };
+        let born = Born {
+            id: 2,
+            incarnation: Incarnation([2; 16]),
+        };
         let name = |i: u8| NodeName::new(format!("metadata-{i}")).unwrap();
         let fresh = |i: u8| (name(i), (Incarnation([i; 16]), None));
         let knows = |i: u8, members: &[(u64, u8)]| {
-            let members = members.iter().map(|(id, life)| (*id, Incarnation([*life; 16]))).collect();
-            (name(i), (Incarnation([i; 16]), Some(KnownCluster { members, acknowledged: None, led: true })))
+            let members = members
+                .iter()
+                .map(|(id, life)| (*id, Incarnation([*life; 16])))
+                .collect();
+            (
+                name(i),
+                (
+                    Incarnation([i; 16]),
+                    Some(KnownCluster {
+                        members,
+                        acknowledged: None,
+                        led: true,
+                    }),
+                ),
+            )
         };
         let others = [name(1), name(3)];
         let judge = |answers| judge(born, &others, answers);
         assert_eq!(judge(vec![fresh(1)]), Ok(Verdict::Wait(vec![name(3)])));
-        let lives = BTreeMap::from([(name(1), Incarnation([1; 16])), (name(3), Incarnation([3; 16]))]);
+        let lives = BTreeMap::from([
+            (name(1), Incarnation([1; 16])),
+            (name(3), Incarnation([3; 16])),
+        ]);
         assert_eq!(judge(vec![fresh(1), fresh(3)]), Ok(Verdict::Begin(lives)));
         let by = "metadata-3".to_string();
-        assert_eq!(judge(vec![fresh(1), knows(3, &[(1, 1), (2, 2), (3, 3)])]), Ok(Verdict::Follow));
-        let replaced = NotAMember::Replaced { id: 2, by: by.clone() };
-        assert_eq!(judge(vec![fresh(1), knows(3, &[(1, 1), (2, 9), (3, 3)])]), Err(replaced));
+        assert_eq!(
+            judge(vec![fresh(1), knows(3, &[(1, 1), (2, 2), (3, 3)])]),
+            Ok(Verdict::Follow)
+        );
+        let replaced = NotAMember::Replaced {
+            id: 2,
+            by: by.clone(),
+        };
+        assert_eq!(
+            judge(vec![fresh(1), knows(3, &[(1, 1), (2, 9), (3, 3)])]),
+            Err(replaced)
+        );
         let stranger = NotAMember::Stranger { id: 2, by };
-        assert_eq!(judge(vec![fresh(1), knows(3, &[(1, 1), (3, 3)])]), Err(stranger));
+        assert_eq!(
+            judge(vec![fresh(1), knows(3, &[(1, 1), (3, 3)])]),
+            Err(stranger)
+        );
     }
 }

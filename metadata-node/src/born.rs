@@ -35,14 +35,21 @@ struct Record {
 
 /// Whether the first release created this data directory.
 pub fn is_format_1(data_dir: &Path) -> bool {
-    let record = fs::read(data_dir.join(FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    record.is_some_and(|record: serde_json::Value| record["version"] == 1 && record["role"] == "metadata")
+    let record = fs::read(data_dir.join(FILE))
+        .ok()
+        .and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    record.is_some_and(|record: serde_json::Value| {
+        record["version"] == 1 && record["role"] == "metadata"
+    })
 }
 
 impl Born {
     /// Creates an identity with a new random incarnation.
     pub(crate) fn new(id: u64) -> Self {
-        Self { id, incarnation: Incarnation(wmall_runtime::random::bytes()) }
+        Self {
+            id,
+            incarnation: Incarnation(wmall_runtime::random::bytes()),
+        }
     }
 
     /// Derives the identity of a member of a restored cluster.
@@ -55,7 +62,10 @@ impl Born {
         hasher.update(&id.to_le_bytes());
         let mut incarnation = [0; 16];
         hasher.finalize_xof().fill(&mut incarnation);
-        Self { id, incarnation: Incarnation(incarnation) }
+        Self {
+            id,
+            incarnation: Incarnation(incarnation),
+        }
     }
 
     /// Loads the identity record of a data directory. Returns `None` if the directory has none.
@@ -66,16 +76,27 @@ impl Born {
         };
         let record: Record = serde_json::from_slice(&bytes)?;
         if record.version != VERSION || record.role != Role::Metadata {
-            let found = format!("{FILE} has unsupported version {} or role {}", record.version, record.role);
+            let found = format!(
+                "{FILE} has unsupported version {} or role {}",
+                record.version, record.role
+            );
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
         }
-        Ok(Some(Self { id: record.id, incarnation: record.incarnation }))
+        Ok(Some(Self {
+            id: record.id,
+            incarnation: record.incarnation,
+        }))
     }
 
     /// Writes the record durably.
     pub(crate) fn save(&self, folder: &Path) -> io::Result<()> {
         let Self { id, incarnation } = *self;
-        let record = Record { version: VERSION, role: Role::Metadata, id, incarnation };
+        let record = Record {
+            version: VERSION,
+            role: Role::Metadata,
+            id,
+            incarnation,
+        };
         let mut text = serde_json::to_vec(&record)?;
         text.push(b'\n');
         write_durably(folder, FILE, &text, 0o644)
@@ -94,7 +115,9 @@ mod tests {
         born.save(folder.path()).unwrap();
         assert_eq!(Born::load(folder.path()).unwrap(), Some(born));
         let path = folder.path().join(FILE);
-        let text = fs::read_to_string(&path).unwrap().replace("\"version\":2", "\"version\":1");
+        let text = fs::read_to_string(&path)
+            .unwrap()
+            .replace("\"version\":2", "\"version\":1");
         fs::write(&path, text).unwrap();
         assert!(Born::load(folder.path()).is_err());
         let of = |id, life: u8| Born::restored(id, Incarnation([life; 16])).incarnation;

@@ -37,7 +37,12 @@ pub(crate) async fn fetch_snapshot(
     let members = Members::new(endpoint.clone(), others);
     loop {
         let fetched = fetch_once(&members, snapshots).await;
-        if fetched.is_ok() && snapshots.published().borrow().is_some_and(|reached| reached >= purged) {
+        if fetched.is_ok()
+            && snapshots
+                .published()
+                .borrow()
+                .is_some_and(|reached| reached >= purged)
+        {
             tracing::info!(
                 name: "a_snapshot_of_the_leader_s_has_come",
                 "received a snapshot from the leader"
@@ -58,13 +63,24 @@ pub(crate) async fn fetch_snapshot(
 }
 
 async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(), RpcError> {
-    let mut reply =
-        members.open(&MetadataRequest::Snapshot { local: false }.into(), DOWNLOAD_TIMEOUT).await?;
+    let mut reply = members
+        .open(
+            &MetadataRequest::Snapshot { local: false }.into(),
+            DOWNLOAD_TIMEOUT,
+        )
+        .await?;
     let Response::Snapshot { length } = reply.response else {
-        return Err(RpcError::internal("unexpected response to a snapshot request"));
+        return Err(RpcError::internal(
+            "unexpected response to a snapshot request",
+        ));
     };
     let path = snapshots.receiving();
-    let options = File::options().read(true).write(true).create(true).truncate(true).open(path);
+    let options = File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(path);
     let mut file = options.map_err(RpcError::internal)?;
     let mut received = 0;
     let receiving = async {
@@ -74,8 +90,15 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         }
         Ok::<_, RpcError>(())
     };
-    let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while downloading the snapshot");
-    progress::timeout(DOWNLOAD_TIMEOUT, receiving).await.map_err(late)??;
+    let late = |_| {
+        RpcError::new(
+            ErrorCode::Timeout,
+            "timed out while downloading the snapshot",
+        )
+    };
+    progress::timeout(DOWNLOAD_TIMEOUT, receiving)
+        .await
+        .map_err(late)??;
     if received != length {
         let reason = format!("the snapshot download ended after {received} of {length} bytes");
         return Err(RpcError::new(ErrorCode::Unreachable, reason));

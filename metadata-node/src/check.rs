@@ -17,15 +17,25 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     let raw = &config.raw;
     check_identity(config, &Identity::load(&raw.identity_dir)?)?;
     Issuer::load(&raw.identity_dir)?;
-    listeners::check([("listen", Some(raw.listen)), ("join_listen", raw.join_listen)])?;
+    listeners::check([
+        ("listen", Some(raw.listen)),
+        ("join_listen", raw.join_listen),
+    ])?;
     listeners::check([
         ("ops.listen", raw.ops.as_ref().map(|ops| ops.listen)),
-        ("dashboard.listen", raw.dashboard.as_ref().map(|dashboard| dashboard.listen)),
+        (
+            "dashboard.listen",
+            raw.dashboard.as_ref().map(|dashboard| dashboard.listen),
+        ),
     ])?;
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     if let Some(dashboard) = &raw.dashboard {
         dashboard.tls.clone().map(Tls::new).transpose()?;
-        dashboard.chain.as_ref().map(|chain| Network::open(chain, Default::default())).transpose()?;
+        dashboard
+            .chain
+            .as_ref()
+            .map(|chain| Network::open(chain, Default::default()))
+            .transpose()?;
     }
     Ok(load_born(config)?.is_some())
 }
@@ -33,9 +43,10 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
 /// Loads the identity record of the data directory, which must belong to the configured member.
 pub(crate) fn load_born(config: &Config) -> Result<Option<Born>, RunError> {
     match Born::load(&config.raw.data_dir)? {
-        Some(born) if born.id != config.id => {
-            Err(RunError::WrongMember { found: born.id, expected: config.id })
-        }
+        Some(born) if born.id != config.id => Err(RunError::WrongMember {
+            found: born.id,
+            expected: config.id,
+        }),
         born => Ok(born),
     }
 }
@@ -44,7 +55,10 @@ pub(crate) fn load_born(config: &Config) -> Result<Option<Born>, RunError> {
 pub(crate) fn check_identity(config: &Config, identity: &Identity) -> Result<(), RunError> {
     let peer = identity.peer();
     if peer.role != Role::Metadata || peer.node != config.raw.name {
-        let (found, expected) = (format!("{} {}", peer.role, peer.node), config.raw.name.to_string());
+        let (found, expected) = (
+            format!("{} {}", peer.role, peer.node),
+            config.raw.name.to_string(),
+        );
         return Err(RunError::WrongIdentity { found, expected });
     }
     Ok(identity.check_key()?)

@@ -80,7 +80,11 @@ pub struct RawConfig {
     )]
     pub suspect_after_ms: u64,
     /// Time without a heartbeat after which a data node is considered down.
-    #[serde(rename = "down_after", default = "default_down_ms", with = "wmall_runtime::human::duration")]
+    #[serde(
+        rename = "down_after",
+        default = "default_down_ms",
+        with = "wmall_runtime::human::duration"
+    )]
     pub down_after_ms: u64,
     /// Grace period before an unreferenced chunk is deleted.
     #[serde(
@@ -90,7 +94,11 @@ pub struct RawConfig {
     )]
     pub condemned_grace_ms: u64,
     /// Time within which an upload must commit. After that it is fenced and its data is deleted.
-    #[serde(rename = "upload_grace", default = "default_upload_ms", with = "wmall_runtime::human::duration")]
+    #[serde(
+        rename = "upload_grace",
+        default = "default_upload_ms",
+        with = "wmall_runtime::human::duration"
+    )]
     pub upload_grace_ms: u64,
     /// Limits on data movement for repairs, drains and balancing.
     #[serde(default)]
@@ -112,7 +120,11 @@ pub struct RawConfig {
     )]
     pub challenge_ms: u64,
     /// Interval at which the leader probes each data node to check that it is reachable at its address.
-    #[serde(rename = "reach_every", default = "default_reach_ms", with = "wmall_runtime::human::duration")]
+    #[serde(
+        rename = "reach_every",
+        default = "default_reach_ms",
+        with = "wmall_runtime::human::duration"
+    )]
     pub reach_ms: u64,
     /// HTTP endpoint for monitoring and operations. Disabled if unset.
     pub ops: Option<OpsConfig>,
@@ -148,8 +160,13 @@ pub struct RepairConfig {
 
 impl RepairConfig {
     /// All keys of the section. A change to any of them takes effect without a restart.
-    pub(crate) const KEYS: [&str; 5] =
-        ["slots_to_disk", "slots_from_disk", "disk_bytes", "link_bytes", "override_halt"];
+    pub(crate) const KEYS: [&str; 5] = [
+        "slots_to_disk",
+        "slots_from_disk",
+        "disk_bytes",
+        "link_bytes",
+        "override_halt",
+    ];
 }
 
 impl Default for RepairConfig {
@@ -247,8 +264,13 @@ impl Config {
             config::beside(path, &mut backup.dir);
         }
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
-        raw.dashboard.iter_mut().for_each(|dashboard| dashboard.beside(path));
-        raw.validate().map_err(|why| ConfigError::Invalid { path: path.display().to_string(), why })
+        raw.dashboard
+            .iter_mut()
+            .for_each(|dashboard| dashboard.beside(path));
+        raw.validate().map_err(|why| ConfigError::Invalid {
+            path: path.display().to_string(),
+            why,
+        })
     }
 }
 
@@ -302,7 +324,8 @@ impl RawConfig {
             return Err("two entries in `members` have the same id".into());
         }
         let own = self.members.iter().find(|m| m.name == self.name);
-        let own = own.ok_or_else(|| format!("`members` does not include this node, {}", self.name))?;
+        let own =
+            own.ok_or_else(|| format!("`members` does not include this node, {}", self.name))?;
         if self.suspect_after_ms < 1000 || self.down_after_ms < self.suspect_after_ms {
             return Err(
                 "`suspect_after` must be at least 1s, and `down_after` must be at least `suspect_after`"
@@ -311,11 +334,14 @@ impl RawConfig {
         }
         if self.challenge_ms == 0 || self.reach_ms == 0 || self.usage_sample_ms == 0 {
             return Err(
-                "`challenge_every`, `reach_every` and `usage_sample_every` must be greater than 0".into()
+                "`challenge_every`, `reach_every` and `usage_sample_every` must be greater than 0"
+                    .into(),
             );
         }
         if let Some(level) = self.first_feature_level {
-            Release::own().check(&self.name, level).map_err(|refused| refused.reason)?;
+            Release::own()
+                .check(&self.name, level)
+                .map_err(|refused| refused.reason)?;
         }
         if self.upload_grace_ms < 1000 {
             return Err("`upload_grace` must be at least 1s".into());
@@ -329,8 +355,15 @@ impl RawConfig {
                 return Err(format!("`{what}` must be between {least} and {most}"));
             }
         }
-        self.dashboard.as_ref().map_or(Ok(()), DashboardConfig::check)?;
-        let (id, address) = (own.id, self.advertise.clone().unwrap_or_else(|| own.address.clone()));
+        self.dashboard
+            .as_ref()
+            .map_or(Ok(()), DashboardConfig::check)?;
+        let (id, address) = (
+            own.id,
+            self.advertise
+                .clone()
+                .unwrap_or_else(|| own.address.clone()),
+        );
         check_dialled("advertise", &address)?;
         let seeds = self.seeds.iter().map(|seed| &seed.address);
         for other in self.members.iter().map(|m| &m.address).chain(seeds) {
@@ -342,18 +375,29 @@ impl RawConfig {
         // If `join_listen` is a wildcard address, advertise the RPC host with the join port.
         let join_address = self.join_advertise.clone().or_else(|| {
             let bound = Address::from(self.join_listen?);
-            Some(if bound.can_be_dialled() { bound } else { address.at_port(bound.port()) })
+            Some(if bound.can_be_dialled() {
+                bound
+            } else {
+                address.at_port(bound.port())
+            })
         });
         if let Some(join) = &join_address {
             check_dialled("join_advertise", join)?;
         }
-        Ok(Config { id, address, join_address, raw: self })
+        Ok(Config {
+            id,
+            address,
+            join_address,
+            raw: self,
+        })
     }
 
     /// Renders the configuration as the text of a new configuration file.
     pub fn to_text(&self) -> Result<String, ConfigError> {
-        let head = ["Metadata node. Validate with `wmall metadata-node check-config`. All keys: \
-             docs/configuration.md."];
+        let head = [
+            "Metadata node. Validate with `wmall metadata-node check-config`. All keys: \
+             docs/configuration.md.",
+        ];
         config::to_text(self, &head, &["down_after", "condemned_grace"])
     }
 }
@@ -375,7 +419,11 @@ pub struct BackupConfig {
     /// Backup directory, preferably on another disk or mounted from another machine.
     pub dir: PathBuf,
     /// Interval between backups.
-    #[serde(rename = "every", default = "default_every_ms", with = "wmall_runtime::human::duration")]
+    #[serde(
+        rename = "every",
+        default = "default_every_ms",
+        with = "wmall_runtime::human::duration"
+    )]
     pub every_ms: u64,
     /// Number of backups to keep.
     #[serde(default = "default_keep")]
@@ -412,6 +460,9 @@ pub struct VolumeConfig {
 
 impl Default for VolumeConfig {
     fn default() -> Self {
-        Self { reserve_bytes: 256 << 20, ballast_bytes: 32 << 20 }
+        Self {
+            reserve_bytes: 256 << 20,
+            ballast_bytes: 32 << 20,
+        }
     }
 }

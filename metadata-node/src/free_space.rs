@@ -22,7 +22,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Sets up the ballast file in the data directory, or releases it if the volume is full. Call this before
 /// opening anything else in the directory.
 pub(crate) fn ballast(folder: &Path, config: &VolumeConfig) -> Ballast {
-    Ballast::new(folder.to_path_buf(), config.ballast_bytes, config.ballast_bytes / 2)
+    Ballast::new(
+        folder.to_path_buf(),
+        config.ballast_bytes,
+        config.ballast_bytes / 2,
+    )
 }
 
 /// Measures free space on the data volume periodically, until aborted.
@@ -41,9 +45,14 @@ pub(crate) async fn watch_data(
             }
             let room = room(&folder, &folder.join("snapshots"), config.reserve_bytes)?;
             // The ballast file can be released, so it counts as free space.
-            Some(VolumeRoom { free_bytes: room.free_bytes.saturating_add(held_in(&folder)), ..room })
+            Some(VolumeRoom {
+                free_bytes: room.free_bytes.saturating_add(held_in(&folder)),
+                ..room
+            })
         };
-        let data = tokio::task::spawn_blocking(looking).await.unwrap_or_default();
+        let data = tokio::task::spawn_blocking(looking)
+            .await
+            .unwrap_or_default();
         volumes.measure(|own| own.data = data);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -54,7 +63,9 @@ pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
     loop {
         let config = config.clone();
         let looking = move || room(&config.dir, &config.dir, config.reserve_bytes);
-        let backup = tokio::task::spawn_blocking(looking).await.unwrap_or_default();
+        let backup = tokio::task::spawn_blocking(looking)
+            .await
+            .unwrap_or_default();
         volumes.measure(|own| own.backup = backup);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -64,9 +75,16 @@ pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
 /// size of the newest snapshot, because the next one is written before the old one is deleted.
 fn room(folder: &Path, snapshots: &Path, reserve_bytes: u64) -> Option<VolumeRoom> {
     let free_bytes = volume::free_bytes(folder).ok()?;
-    let newest = snapshot_files(snapshots).ok().and_then(|files| files.last().cloned());
-    let next = newest.and_then(|path| std::fs::metadata(path).ok()).map_or(0, |meta| meta.len());
-    Some(VolumeRoom { free_bytes, bound_bytes: reserve_bytes.saturating_add(next) })
+    let newest = snapshot_files(snapshots)
+        .ok()
+        .and_then(|files| files.last().cloned());
+    let next = newest
+        .and_then(|path| std::fs::metadata(path).ok())
+        .map_or(0, |meta| meta.len());
+    Some(VolumeRoom {
+        free_bytes,
+        bound_bytes: reserve_bytes.saturating_add(next),
+    })
 }
 
 #[cfg(test)]

@@ -82,15 +82,25 @@ pub fn found(config: &Config) -> Result<(), InitError> {
 /// Returns the cluster's initial members other than this node.
 pub(crate) fn other_first_members(config: &Config) -> Vec<(NodeName, Target)> {
     let members = config.raw.members.iter().filter(|m| m.id != config.id);
-    members.map(|m| (m.name.clone(), Target::metadata(&m.name, &m.address))).collect()
+    members
+        .map(|m| (m.name.clone(), Target::metadata(&m.name, &m.address)))
+        .collect()
 }
 
 /// Returns the other metadata nodes in the configuration, both members and seeds.
 pub(crate) fn others(config: &Config) -> Vec<(NodeName, Target)> {
     let mut others = other_first_members(config);
-    for seed in config.raw.seeds.iter().filter(|seed| seed.name != config.raw.name) {
+    for seed in config
+        .raw
+        .seeds
+        .iter()
+        .filter(|seed| seed.name != config.raw.name)
+    {
         if others.iter().all(|(name, _)| *name != seed.name) {
-            others.push((seed.name.clone(), Target::metadata(&seed.name, &seed.address)));
+            others.push((
+                seed.name.clone(),
+                Target::metadata(&seed.name, &seed.address),
+            ));
         }
     }
     others
@@ -111,7 +121,11 @@ pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
         let joins = config.raw.join && known.members.iter().all(|(id, _)| *id != config.id);
         if !joins {
             let ids: Vec<String> = known.members.iter().map(|(id, _)| id.to_string()).collect();
-            return Err(InitError::Living { by: name.to_string(), members: ids.join(", "), id: config.id });
+            return Err(InitError::Living {
+                by: name.to_string(),
+                members: ids.join(", "),
+                id: config.id,
+            });
         }
     }
     Ok(())
@@ -120,7 +134,10 @@ pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
 /// Creates the data directory if needed and checks that it is empty.
 pub(crate) fn prepare(config: &Config) -> Result<(), InitError> {
     let folder = &config.raw.data_dir;
-    let failed = |source| InitError::Io { path: folder.display().to_string(), source };
+    let failed = |source| InitError::Io {
+        path: folder.display().to_string(),
+        source,
+    };
     fs::create_dir_all(folder).map_err(failed)?;
     if fs::read_dir(folder).map_err(failed)?.next().is_some() {
         return Err(InitError::NotEmpty(folder.display().to_string()));
@@ -131,5 +148,8 @@ pub(crate) fn prepare(config: &Config) -> Result<(), InitError> {
 /// Writes the identity record. This is the last step of initialisation, and a node does not start without it.
 pub(crate) fn finish(config: &Config, born: Born) -> Result<(), InitError> {
     let folder = &config.raw.data_dir;
-    born.save(folder).map_err(|source| InitError::Io { path: folder.display().to_string(), source })
+    born.save(folder).map_err(|source| InitError::Io {
+        path: folder.display().to_string(),
+        source,
+    })
 }

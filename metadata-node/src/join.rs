@@ -55,13 +55,26 @@ impl JoinHandler for Enrollment {
             t.expires_ms > self.clock.now_ms() && t.used.as_ref().is_none_or(|used| *used == asker)
         };
         let token = self.state.token(&id);
-        if let Some((by, _)) = token.as_ref().and_then(|t| t.used.as_ref()).filter(|used| **used != asker) {
+        if let Some((by, _)) = token
+            .as_ref()
+            .and_then(|t| t.used.as_ref())
+            .filter(|used| **used != asker)
+        {
             return Err(bad_token(format!("the token was already used by {by}")));
         }
         let Some(token) = token.filter(good) else {
             return Err(bad_token("the token is unknown or has expired".into()));
         };
-        self.proposer.propose(None, Command::UseToken { id, name: name.clone(), key }).await?;
+        self.proposer
+            .propose(
+                None,
+                Command::UseToken {
+                    id,
+                    name: name.clone(),
+                    key,
+                },
+            )
+            .await?;
         tracing::info!(
             name: "a_token_was_used",
             token = %id, role = %token.role, %name,
@@ -72,19 +85,27 @@ impl JoinHandler for Enrollment {
 }
 
 fn bad_token(why: String) -> RpcError {
-    RpcError::new(ErrorCode::BadToken, why).hint("ask an operator for a new token: `wmall node token create`")
+    RpcError::new(ErrorCode::BadToken, why)
+        .hint("ask an operator for a new token: `wmall node token create`")
 }
 
 impl Enrollment {
     /// Issues a new certificate to a caller that authenticated with its current one.
-    pub(crate) async fn renew(&self, peer: &Peer, csr: &[u8]) -> Result<IssuedCertificate, RpcError> {
+    pub(crate) async fn renew(
+        &self,
+        peer: &Peer,
+        csr: &[u8],
+    ) -> Result<IssuedCertificate, RpcError> {
         // Confirm leadership first: a partitioned member may have missed a revocation.
         self.reads.wait().await?;
         // The certificate may have been revoked since the connection was accepted. Renewal must not undo
         // that.
         let topology = self.state.topology();
         if peer.is_revoked(&topology.revoked) {
-            return Err(RpcError::new(ErrorCode::Denied, "the certificate was revoked"));
+            return Err(RpcError::new(
+                ErrorCode::Denied,
+                "the certificate was revoked",
+            ));
         }
         self.issue(peer.role, peer.node.clone(), csr, topology.version)
     }
@@ -99,12 +120,23 @@ impl Enrollment {
         map_version: u64,
     ) -> Result<IssuedCertificate, RpcError> {
         let topology = self.state.topology();
-        let revoked = topology.revoked.iter().find(|r| r.actor.role == role && r.actor.name == node);
+        let revoked = topology
+            .revoked
+            .iter()
+            .find(|r| r.actor.role == role && r.actor.name == node);
         if revoked.is_some_and(|r| r.before == Revocation::FOR_GOOD) {
             let reason = format!("metadata node {node} was permanently revoked");
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("choose another name"));
         }
         let lifetime = self.lifetimes.of(role);
-        self.issuer.answer(csr, &Subject { role, node, lifetime, map_version })
+        self.issuer.answer(
+            csr,
+            &Subject {
+                role,
+                node,
+                lifetime,
+                map_version,
+            },
+        )
     }
 }

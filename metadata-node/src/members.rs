@@ -47,7 +47,11 @@ impl Members {
                         let incarnation = Incarnation([0; 16]);
                         self.add(
                             *id,
-                            Member { name: name.to_string(), address: address.clone(), incarnation },
+                            Member {
+                                name: name.to_string(),
+                                address: address.clone(),
+                                incarnation,
+                            },
                         )
                         .await
                     }
@@ -80,18 +84,27 @@ impl Members {
                      then retry",
             )
         };
-        progress::timeout(CATCH_UP, self.peers.replication.share(Box::pin(changing))).await.map_err(late)?
+        progress::timeout(CATCH_UP, self.peers.replication.share(Box::pin(changing)))
+            .await
+            .map_err(late)?
     }
 
     fn present(&self) -> Vec<(u64, Member)> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
-        metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
+        metrics
+            .membership_config
+            .nodes()
+            .map(|(id, node)| (*id, node.clone()))
+            .collect()
     }
 
     /// Returns the members' names and addresses from this node's copy of the membership.
     pub(crate) fn agreed(&self) -> Vec<MetadataAddress> {
-        self.present().iter().filter_map(|(_, member)| member.known_at()).collect()
+        self.present()
+            .iter()
+            .filter_map(|(_, member)| member.known_at())
+            .collect()
     }
 
     /// Returns whether the membership already lists this member at this address.
@@ -103,7 +116,9 @@ impl Members {
     /// Members that report their own new address skip this check, because they may have swapped addresses.
     pub(crate) fn check_free(&self, to: &MetadataAddress) -> Result<(), RpcError> {
         let present = self.present();
-        let twin = present.iter().find(|(_, m)| m.address == to.address && m.name != to.name.as_str());
+        let twin = present
+            .iter()
+            .find(|(_, m)| m.address == to.address && m.name != to.name.as_str());
         twin.map_or(Ok(()), |(other, twin)| {
             let reason = format!("member {other} ({}) already has that address", twin.name);
             Err(RpcError::new(ErrorCode::AlreadyExists, reason))
@@ -115,40 +130,64 @@ impl Members {
         let present = self.present();
         let same_place = |m: &Member| m.name == member.name && m.address == member.address;
         if let Some((_, same)) = present.iter().find(|(i, m)| *i == id && !same_place(m)) {
-            let reason = format!("id {id} already belongs to {}; member ids cannot be reused", same.name);
+            let reason = format!(
+                "id {id} already belongs to {}; member ids cannot be reused",
+                same.name
+            );
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason));
         }
-        let twin =
-            |(i, m): &&(u64, Member)| *i != id && (m.name == member.name || m.address == member.address);
+        let twin = |(i, m): &&(u64, Member)| {
+            *i != id && (m.name == member.name || m.address == member.address)
+        };
         if let Some((other, twin)) = present.iter().find(twin) {
-            let reason = format!("member {other} ({}) already has that name or address", twin.name);
-            return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                .hint(format!("remove that member first: `wmall meta member rm {other}`")));
+            let reason = format!(
+                "member {other} ({}) already has that name or address",
+                twin.name
+            );
+            return Err(
+                RpcError::new(ErrorCode::AlreadyExists, reason).hint(format!(
+                    "remove that member first: `wmall meta member rm {other}`"
+                )),
+            );
         }
         // An interrupted attempt may already have added this node as a learner.
         if present.iter().filter(|(other, _)| *other != id).count() > MAX_MEMBERS {
-            let reason =
-                format!("the cluster already has {} members; the limit is {MAX_MEMBERS}", present.len());
+            let reason = format!(
+                "the cluster already has {} members; the limit is {MAX_MEMBERS}",
+                present.len()
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         member.incarnation = match present.iter().find(|(i, _)| *i == id) {
             // Resume an earlier attempt to add this node that was interrupted.
             Some((_, same)) => same.incarnation,
             None => {
-                let target =
-                    target(&member).ok_or_else(|| RpcError::internal("the member's name is invalid"))?;
+                let target = target(&member)
+                    .ok_or_else(|| RpcError::internal("the member's name is invalid"))?;
                 let level = self.state.feature_level();
                 self.peers.greet(&target, level, HELLO_TIMEOUT).await?
             }
         };
         // Each membership entry makes openraft send a snapshot from its start again.
         if present.iter().all(|(other, _)| *other != id) {
-            let added = self.raft.add_learner(id, member, false).await.map_err(|e| refused(&e))?.log_id;
-            let _ = self.raft.metrics().wait_for(|now| *now.membership_config.log_id() >= Some(added)).await;
+            let added = self
+                .raft
+                .add_learner(id, member, false)
+                .await
+                .map_err(|e| refused(&e))?
+                .log_id;
+            let _ = self
+                .raft
+                .metrics()
+                .wait_for(|now| *now.membership_config.log_id() >= Some(added))
+                .await;
         }
         wait_for_learner(&self.raft, id).await?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        self.raft.change_membership(change, false).await.map_err(|e| refused(&e))?;
+        self.raft
+            .change_membership(change, false)
+            .await
+            .map_err(|e| refused(&e))?;
         Ok(Response::Done)
     }
 
@@ -159,13 +198,22 @@ impl Members {
             RpcError::not_found(format!("member {}", to.name))
                 .hint("`wmall meta member ls` lists the members")
         };
-        let (id, member) = present.iter().find(|(_, m)| m.name == to.name.as_str()).ok_or_else(missing)?;
+        let (id, member) = present
+            .iter()
+            .find(|(_, m)| m.name == to.name.as_str())
+            .ok_or_else(missing)?;
         if member.address == to.address {
             return Ok(Response::Done);
         }
-        let moved = Member { address: to.address.clone(), ..member.clone() };
+        let moved = Member {
+            address: to.address.clone(),
+            ..member.clone()
+        };
         let change = ChangeMembers::SetNodes(BTreeMap::from([(*id, moved)]));
-        self.raft.change_membership(change, true).await.map_err(|e| refused(&e))?;
+        self.raft
+            .change_membership(change, true)
+            .await
+            .map_err(|e| refused(&e))?;
         Ok(Response::Done)
     }
 
@@ -176,17 +224,31 @@ impl Members {
                 .hint("`wmall meta member ls` lists the members"));
         }
         if present.len() == 1 {
-            return Err(RpcError::new(ErrorCode::OutOfBounds, "the last member can't be removed"));
+            return Err(RpcError::new(
+                ErrorCode::OutOfBounds,
+                "the last member can't be removed",
+            ));
         }
         // A member that never caught up is still a learner and needs a different membership change.
         let voter = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow();
-            metrics.membership_config.membership().voter_ids().any(|v| v == id)
+            metrics
+                .membership_config
+                .membership()
+                .voter_ids()
+                .any(|v| v == id)
         };
         let ids = BTreeSet::from([id]);
-        let change = if voter { ChangeMembers::RemoveVoters(ids) } else { ChangeMembers::RemoveNodes(ids) };
-        self.raft.change_membership(change, false).await.map_err(|e| refused(&e))?;
+        let change = if voter {
+            ChangeMembers::RemoveVoters(ids)
+        } else {
+            ChangeMembers::RemoveNodes(ids)
+        };
+        self.raft
+            .change_membership(change, false)
+            .await
+            .map_err(|e| refused(&e))?;
         Ok(Response::Done)
     }
 }
@@ -203,8 +265,9 @@ fn refused(error: &RaftError<u64, ClientWriteError<u64, Member>>) -> RpcError {
             };
             RpcError::new(code, error.to_string()).hint("`wmall meta member ls` shows the members")
         }
-        RaftError::Fatal(fatal) => {
-            RpcError::new(ErrorCode::ShuttingDown, format!("this metadata node stopped: {fatal}"))
-        }
+        RaftError::Fatal(fatal) => RpcError::new(
+            ErrorCode::ShuttingDown,
+            format!("this metadata node stopped: {fatal}"),
+        ),
     }
 }

@@ -8,8 +8,8 @@ use wmall_client_light::{CHAIN_CHECKS, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{
-    ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, UPKEEP_CODES,
-    Upkeep, access_health, gateway_health, health_with,
+    ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE,
+    UPKEEP_CODES, Upkeep, access_health, gateway_health, health_with,
 };
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
 use wmall_proto::status::{ClusterStatus, NodeState};
@@ -175,25 +175,41 @@ impl ClusterMetrics {
         self.show_parts(status, margins);
         set(&self.level, status.feature_level.into());
         for grade in Grade::ALL {
-            set(&self.chunks.with_label_values(&[grade.as_str()]), status.chunks.get(grade));
+            set(
+                &self.chunks.with_label_values(&[grade.as_str()]),
+                status.chunks.get(grade),
+            );
         }
         for state in STATES {
-            let nodes = status.nodes.iter().filter(|node| node.state == state).count() as u64;
+            let nodes = status
+                .nodes
+                .iter()
+                .filter(|node| node.state == state)
+                .count() as u64;
             set(&self.nodes.with_label_values(&[state.as_str()]), nodes);
         }
         set(&self.tickets, status.tickets);
         let repair = &status.repair;
-        for (state, slots) in
-            [("moving", repair.moving), ("waiting", repair.waiting), ("stuck", repair.stuck)]
-        {
+        for (state, slots) in [
+            ("moving", repair.moving),
+            ("waiting", repair.waiting),
+            ("stuck", repair.stuck),
+        ] {
             set(&self.slots.with_label_values(&[state]), slots);
         }
         set(&self.moving, repair.moving);
-        let alarm_ms = status.forecast.as_ref().and_then(|forecast| forecast.alarm_in_ms(status.now_ms));
-        self.alarm.set(alarm_ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
+        let alarm_ms = status
+            .forecast
+            .as_ref()
+            .and_then(|forecast| forecast.alarm_in_ms(status.now_ms));
+        self.alarm
+            .set(alarm_ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
         let capacity = &status.capacity;
         self.ratio.set(capacity.ratio_ppm as f64 / 1e6);
-        for (kind, bytes) in CAPACITY.into_iter().zip([capacity.needed_bytes, capacity.total_bytes]) {
+        for (kind, bytes) in CAPACITY
+            .into_iter()
+            .zip([capacity.needed_bytes, capacity.total_bytes])
+        {
             set(&self.capacity.with_label_values(&[kind]), bytes);
         }
         set(&self.files, status.files);
@@ -202,11 +218,22 @@ impl ClusterMetrics {
             set(&self.jobs.with_label_values(&[state]), jobs);
         }
         let disks = status.nodes.iter().flat_map(|node| &node.disks);
-        set(&self.quarantined, disks.filter(|disk| disk.quarantined).count() as u64);
-        let silent = status.members.iter().filter(|member| member.silent_ms > MEMBER_SILENT_MS);
+        set(
+            &self.quarantined,
+            disks.filter(|disk| disk.quarantined).count() as u64,
+        );
+        let silent = status
+            .members
+            .iter()
+            .filter(|member| member.silent_ms > MEMBER_SILENT_MS);
         set(&self.members, silent.count() as u64);
-        let youngest = status.members.iter().filter_map(|m| m.backup.as_ref().map(|b| b.age_ms)).min();
-        self.backup.set(youngest.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
+        let youngest = status
+            .members
+            .iter()
+            .filter_map(|m| m.backup.as_ref().map(|b| b.age_ms))
+            .min();
+        self.backup
+            .set(youngest.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
     }
 
     /// Updates the metrics for health findings and mutes. Chain findings have series only if this member
@@ -249,13 +276,22 @@ impl ClusterMetrics {
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
             .filter(|_| of_chain.is_some());
-        for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(of_gateways).chain(chain) {
+        for (code, severity) in TABLE
+            .iter()
+            .map(|p| (p.code, p.severity))
+            .chain(of_gateways)
+            .chain(chain)
+        {
             let is_broken = found.iter().any(|finding| finding.code == code);
-            self.health.with_label_values(&[code, severity_name(severity)]).set(i64::from(is_broken));
+            self.health
+                .with_label_values(&[code, severity_name(severity)])
+                .set(i64::from(is_broken));
         }
         for code in finding_codes() {
             let is_muted = status.mutes.iter().any(|mute| mute.code == code);
-            self.muted.with_label_values(&[code]).set(i64::from(is_muted));
+            self.muted
+                .with_label_values(&[code])
+                .set(i64::from(is_muted));
         }
     }
 
@@ -265,7 +301,10 @@ impl ClusterMetrics {
         self.disks.reset();
         for node in &status.nodes {
             for disk in &node.disks {
-                for (kind, bytes) in DISK_KINDS.into_iter().zip([disk.used_bytes, disk.capacity_bytes]) {
+                for (kind, bytes) in DISK_KINDS
+                    .into_iter()
+                    .zip([disk.used_bytes, disk.capacity_bytes])
+                {
                     let labels = [node.zone.as_str(), node.name.as_str(), &disk.name, kind];
                     set(&self.disks.with_label_values(&labels), bytes);
                 }
@@ -273,17 +312,24 @@ impl ClusterMetrics {
         }
         self.clocks.reset();
         for clock in &status.clocks {
-            self.clocks.with_label_values(&[clock.name.as_str()]).set(clock.off_ms as f64 / 1e3);
+            self.clocks
+                .with_label_values(&[clock.name.as_str()])
+                .set(clock.off_ms as f64 / 1e3);
         }
         self.margins.reset();
         for ((pool, margin), chunks) in margins {
-            let Some(pool) = status.pools.iter().find(|known| known.id == *pool) else { continue };
+            let Some(pool) = status.pools.iter().find(|known| known.id == *pool) else {
+                continue;
+            };
             let margin = margin.map_or_else(|| "none".into(), |margin| margin.to_string());
             let labels = [pool.name.as_str(), &pool.scheme.to_string(), &margin];
             set(&self.margins.with_label_values(&labels), *chunks);
         }
         for (name, ratio) in RATIOS {
-            let mut crossings = status.forecast.iter().flat_map(|forecast| &forecast.crossings);
+            let mut crossings = status
+                .forecast
+                .iter()
+                .flat_map(|forecast| &forecast.crossings);
             let times = match crossings.find(|crossing| crossing.ratio_ppm == ratio) {
                 Some(crossing) if crossing.reached => [Some(0); 2],
                 Some(crossing) => [crossing.p50_ms, crossing.p90_ms],
@@ -291,7 +337,9 @@ impl ClusterMetrics {
             };
             for (case, at_ms) in ["median", "early"].into_iter().zip(times) {
                 let left = at_ms.map(|at| at.saturating_sub(status.now_ms) as f64 / 1e3);
-                self.forecast.with_label_values(&[name, case]).set(left.unwrap_or(f64::INFINITY));
+                self.forecast
+                    .with_label_values(&[name, case])
+                    .set(left.unwrap_or(f64::INFINITY));
             }
         }
     }
@@ -306,8 +354,11 @@ const fn severity_name(severity: Severity) -> &'static str {
 
 /// Registers one gauge per health check, so that every series exists from the start.
 fn health_gauges(metrics: &Metrics) -> Result<IntGaugeVec, MetricsError> {
-    let labels: Vec<_> =
-        TABLE.iter().map(|promise| [promise.code, severity_name(promise.severity)]).collect();
-    let help = "1 if the health check with this code is failing, even if muted; see docs/health.md.";
+    let labels: Vec<_> = TABLE
+        .iter()
+        .map(|promise| [promise.code, severity_name(promise.severity)])
+        .collect();
+    let help =
+        "1 if the health check with this code is failing, even if muted; see docs/health.md.";
     metrics.pairs("wmall_health", help, ["code", "severity"], &labels)
 }

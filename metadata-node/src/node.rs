@@ -60,11 +60,20 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let cluster = identity.cluster();
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     // Also try the configured addresses: if all members have moved, those in the Raft log are stale.
-    let configured: Vec<Target> = others(&config).into_iter().map(|(_, target)| target).collect();
+    let configured: Vec<Target> = others(&config)
+        .into_iter()
+        .map(|(_, target)| target)
+        .collect();
     endpoint.also_at(&configured);
-    let join_port = config.raw.join_listen.map(|address| JoinServer::bind(address, &identity)).transpose()?;
+    let join_port = config
+        .raw
+        .join_listen
+        .map(|address| JoinServer::bind(address, &identity))
+        .transpose()?;
     let join_port = join_port.map(Arc::new);
-    let Some(storage) = open_storage(&config, &endpoint, cluster, &shutdown).await? else { return Ok(()) };
+    let Some(storage) = open_storage(&config, &endpoint, cluster, &shutdown).await? else {
+        return Ok(());
+    };
     let Storage { log, state, .. } = storage.clone();
     check_level(&config, &state)?;
     let pristine = log.is_pristine();
@@ -75,9 +84,16 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     tasks.extend(start_tasks(&parts, &endpoint, (renewal, join_port)));
     wmall_runtime::files::show_limit(&metrics, open_files)?;
     let service = Arc::new(parts.service(&endpoint, metrics)?);
-    service.telemetry.clone().serve(config.raw.ops.clone(), shutdown.clone()).await?;
+    service
+        .telemetry
+        .clone()
+        .serve(config.raw.ops.clone(), shutdown.clone())
+        .await?;
     if let Some(dashboard) = &parts.dashboard {
-        dashboard.serve(shutdown.clone()).await.map_err(RunError::Dashboard)?;
+        dashboard
+            .serve(shutdown.clone())
+            .await
+            .map_err(RunError::Dashboard)?;
     }
     tracing::info!(
         name: "metadata_node_up",
@@ -87,7 +103,10 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let raft = parts.raft.clone();
     tokio::spawn(async move {
         let led = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
-        let _ = raft.wait(Some(supervisor::STARTS_WITHIN)).metrics(led, "a leader").await;
+        let _ = raft
+            .wait(Some(supervisor::STARTS_WITHIN))
+            .metrics(led, "a leader")
+            .await;
         supervisor::ready();
     });
     let beginning = async {
@@ -118,15 +137,18 @@ fn start_tasks(
 ) -> Vec<JoinHandle<()>> {
     let shown = join_port.clone();
     let mut tasks = vec![tokio::spawn(feed_watchdog(parts.raft.clone()))];
-    tasks.push(tokio::spawn(renewal.run(endpoint.clone(), move |identity| {
-        if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
-            tracing::error!(
-                name: "the_join_port_can_t_show_the_new_certificate",
-                %error,
-                "cannot install the renewed certificate on the join port"
-            );
-        }
-    })));
+    tasks.push(tokio::spawn(renewal.run(
+        endpoint.clone(),
+        move |identity| {
+            if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
+                tracing::error!(
+                    name: "the_join_port_can_t_show_the_new_certificate",
+                    %error,
+                    "cannot install the renewed certificate on the join port"
+                );
+            }
+        },
+    )));
     if let Some(port) = join_port {
         let enrollment = parts.enrollment.clone();
         tasks.push(tokio::spawn(async move { port.serve(enrollment).await }));
@@ -145,13 +167,21 @@ async fn open_storage(
     shutdown: &Shutdown,
 ) -> Result<Option<Storage>, RunError> {
     let folder = &config.raw.data_dir;
-    let log = LogStore::open(&folder.join("raft"), cluster.0, config.id, config.raw.name.as_str())?;
+    let log = LogStore::open(
+        &folder.join("raft"),
+        cluster.0,
+        config.id,
+        config.raw.name.as_str(),
+    )?;
     let snapshots = Arc::new(SnapshotFolder::open(&folder.join("snapshots"), cluster.0)?);
     let mut log = log.purge_behind(snapshots.published());
     let state = match view::open(folder, &log, &snapshots) {
         // With no other members configured there is nowhere to fetch from, and the node must be added again.
         Err(ViewError::Gap { purged }) if !others(config).is_empty() => {
-            let address = |(name, target): (_, Target)| MetadataAddress { name, address: target.address };
+            let address = |(name, target): (_, Target)| MetadataAddress {
+                name,
+                address: target.address,
+            };
             let others: Vec<_> = others(config).into_iter().map(address).collect();
             let fetching = catch_up::fetch_snapshot(endpoint, &others, purged, &snapshots);
             if shutdown.or(fetching).await.is_none() {
@@ -159,19 +189,38 @@ async fn open_storage(
             }
             let state = view::open(folder, &log, &snapshots)?;
             // If the snapshot is ahead of the log, make the log continue after it.
-            if let Some(applied) = state.applied().log_id.filter(|applied| applied.index > log.last()) {
-                log.purge(to_raft(&applied)).await.map_err(|e| RunError::Raft(e.to_string()))?;
+            if let Some(applied) = state
+                .applied()
+                .log_id
+                .filter(|applied| applied.index > log.last())
+            {
+                log.purge(to_raft(&applied))
+                    .await
+                    .map_err(|e| RunError::Raft(e.to_string()))?;
             }
             state
         }
         opened => opened?,
     };
     // The log ends before the last applied entry, so the log alone was lost or restored from an older copy.
-    if let Some(applied) = state.applied().log_id.filter(|applied| applied.index > log.last()) {
+    if let Some(applied) = state
+        .applied()
+        .log_id
+        .filter(|applied| applied.index > log.last())
+    {
         let (last, acknowledged, by) = (log.last(), applied.index, "its own state database".into());
-        return Err(NotAMember::RolledBack { last, acknowledged, by }.into());
+        return Err(NotAMember::RolledBack {
+            last,
+            acknowledged,
+            by,
+        }
+        .into());
     }
-    Ok(Some(Storage { log, snapshots, state: Arc::new(state) }))
+    Ok(Some(Storage {
+        log,
+        snapshots,
+        state: Arc::new(state),
+    }))
 }
 
 /// Loads the node's identity and renews the certificate first if it is due.
@@ -199,7 +248,9 @@ async fn feed_watchdog(raft: Raft) {
 /// Fails if this release does not support the cluster's feature level, as happens when a node is downgraded
 /// after the level was raised. Such a node cannot read everything that the others write.
 fn check_level(config: &Config, state: &State) -> Result<(), RunError> {
-    state.check_release(&config.raw.name).map_err(RunError::OtherRelease)
+    state
+        .check_release(&config.raw.name)
+        .map_err(RunError::OtherRelease)
 }
 
 /// Waits until the state database fails or Raft stops unexpectedly, and returns the cause.

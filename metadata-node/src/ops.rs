@@ -97,11 +97,18 @@ impl Ops for MetadataOps {
             return None;
         }
         let malformed = |error| RpcError::new(ErrorCode::BadRequest, format!("{error}"));
-        let names = nodes.split(',').map(|node| node.parse::<NodeName>().map_err(malformed));
+        let names = nodes
+            .split(',')
+            .map(|node| node.parse::<NodeName>().map_err(malformed));
         let view = names.collect::<Result<BTreeSet<_>, _>>();
-        let view =
-            view.and_then(|names| self.status.stop_view(names, &self.status.links.latest(), Instant::now()));
-        Some(view.map_err(|error| error.reason).and_then(|view| view.harm().map_or(Ok(()), Err)))
+        let view = view.and_then(|names| {
+            self.status
+                .stop_view(names, &self.status.links.latest(), Instant::now())
+        });
+        Some(
+            view.map_err(|error| error.reason)
+                .and_then(|view| view.harm().map_or(Ok(()), Err)),
+        )
     }
 
     fn refresh(&self) -> Option<&Metrics> {
@@ -111,23 +118,36 @@ impl Ops for MetadataOps {
             let metrics = self.status.raft.metrics();
             let metrics = metrics.borrow();
             let applied = metrics.last_applied.map_or(0, |id| id.index);
-            (metrics.current_term, metrics.last_log_index.unwrap_or(0), applied)
+            (
+                metrics.current_term,
+                metrics.last_log_index.unwrap_or(0),
+                applied,
+            )
         };
         set(&self.term, term);
         set(&self.applied, applied);
         set(&self.lag, last.saturating_sub(applied));
-        let queues = self.endpoint.queues().into_iter().chain(self.proposer.queues());
+        let queues = self
+            .endpoint
+            .queues()
+            .into_iter()
+            .chain(self.proposer.queues());
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
-        self.server.show(Some(certificate), self.endpoint.buffer_bytes(), queues);
+        self.server
+            .show(Some(certificate), self.endpoint.buffer_bytes(), queues);
         let since = self.backups.since_good();
-        self.read_back.set(since.map_or(f64::INFINITY, |since| since.as_secs_f64()));
+        self.read_back
+            .set(since.map_or(f64::INFINITY, |since| since.as_secs_f64()));
         if !leads {
             return None;
         }
         // The error can be ignored here: an unreadable state database stops the process.
         let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
         self.cluster.show(&status, &margins);
-        let of_chain = self.dashboard.as_ref().and_then(|dashboard| dashboard.chain_findings());
+        let of_chain = self
+            .dashboard
+            .as_ref()
+            .and_then(|dashboard| dashboard.chain_findings());
         self.cluster.show_health(
             &status,
             &self.status.gateways().ok()?,

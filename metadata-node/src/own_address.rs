@@ -24,7 +24,10 @@ const TRY: Duration = Duration::from_secs(15);
 ///
 /// The request always goes to the leader, because the local log may end before the latest change of address.
 pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoint) {
-    let own = MetadataAddress { name: config.raw.name.clone(), address: config.address.clone() };
+    let own = MetadataAddress {
+        name: config.raw.name.clone(),
+        address: config.address.clone(),
+    };
     // If this member is the leader, the others redirect to its old address, so try the new one as well.
     endpoint.also_at(&[Target::metadata(&own.name, &own.address)]);
     let mut is_compared = false;
@@ -76,13 +79,23 @@ async fn forward_change(
     command: MemberCommand,
 ) -> Result<Response, wmall_proto::RpcError> {
     let members = wmall_transport::Members::new(endpoint.clone(), agreed);
-    members.call_until(&MetadataRequest::Member(command).into(), Instant::now() + TRY).await
+    members
+        .call_until(
+            &MetadataRequest::Member(command).into(),
+            Instant::now() + TRY,
+        )
+        .await
 }
 
 /// Warns about differences between the configured `members` and the membership in the local log. Either
 /// another member has moved and has yet to announce it, or the configuration is out of date.
 fn compare(config: &Config, agreed: &[MetadataAddress]) {
-    for configured in config.raw.members.iter().filter(|m| m.name != config.raw.name) {
+    for configured in config
+        .raw
+        .members
+        .iter()
+        .filter(|m| m.name != config.raw.name)
+    {
         match agreed.iter().find(|member| member.name == configured.name) {
             Some(known) if known.address != configured.address => tracing::warn!(
                 name: "members_in_the_configuration_has_another_address_than_the_members_have_agreed_on",
@@ -99,7 +112,10 @@ fn compare(config: &Config, agreed: &[MetadataAddress]) {
             ),
         }
     }
-    for known in agreed.iter().filter(|known| config.raw.members.iter().all(|m| m.name != known.name)) {
+    for known in agreed
+        .iter()
+        .filter(|known| config.raw.members.iter().all(|m| m.name != known.name))
+    {
         tracing::warn!(
             name: "members_in_the_configuration_lacks_a_member",
             member = %known,

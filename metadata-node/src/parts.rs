@@ -29,8 +29,8 @@ use crate::join::{Enrollment, Lifetimes};
 use crate::leader::mover::{Mover, MoverReports};
 use crate::leader::reencode::Reencoder;
 use crate::leader::{
-    Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, LinkMonitor, Liveness, Proposer,
-    Reach, ReadIndex, RepairRules, Repairer, Volumes,
+    Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, LinkMonitor, Liveness,
+    Proposer, Reach, ReadIndex, RepairRules, Repairer, Volumes,
 };
 use crate::members::Members;
 use crate::ops::MetadataOps;
@@ -97,12 +97,23 @@ impl Parts {
         storage: Storage,
         (issuer, lifetimes): (Arc<Issuer>, Lifetimes),
     ) -> Result<Self, RunError> {
-        let Storage { log, snapshots, state } = storage.clone();
+        let Storage {
+            log,
+            snapshots,
+            state,
+        } = storage.clone();
         let clock = ClusterClock::new(config.raw.name.clone(), state.clone());
         let volumes = Volumes::new(config.raw.name.clone());
         let backups = Arc::new(BackupWatch::default());
         let known = (clock.clone(), volumes.clone(), backups.clone());
-        let peers = Peers::new(born, endpoint.clone(), log.clone(), known.0, known.1, known.2);
+        let peers = Peers::new(
+            born,
+            endpoint.clone(),
+            log.clone(),
+            known.0,
+            known.1,
+            known.2,
+        );
         if !log.is_pristine() {
             peers.check_self(&other_members(config, &state)).await?;
         }
@@ -127,8 +138,12 @@ impl Parts {
         );
         let repairer = repairer(config, (&raft, &state, &liveness, &clock));
         let reads = ReadIndex::start(raft.clone(), peers.clone());
-        let links =
-            Arc::new(LinkMonitor::new(raft.clone(), state.clone(), liveness.clone(), endpoint.clone()));
+        let links = Arc::new(LinkMonitor::new(
+            raft.clone(),
+            state.clone(),
+            liveness.clone(),
+            endpoint.clone(),
+        ));
         let enrollment = Arc::new(Enrollment {
             issuer,
             lifetimes,
@@ -159,12 +174,19 @@ impl Parts {
             enrollment,
             dashboard: None,
         };
-        let mut settings = config.raw.dashboard.clone().map(|own| own.of_member(&config.address));
+        let mut settings = config
+            .raw
+            .dashboard
+            .clone()
+            .map(|own| own.of_member(&config.address));
         if let Some(tls) = settings.as_mut().and_then(|settings| settings.tls.as_mut()) {
             tls.callers = Some(config.raw.identity_dir.join("ca.pem"));
         }
-        let dashboard = settings.map(|own| Dashboard::new(own, parts.status(), parts.endpoint.clone()));
-        parts.dashboard = dashboard.transpose().map_err(|e| RunError::Dashboard(std::io::Error::other(e)))?;
+        let dashboard =
+            settings.map(|own| Dashboard::new(own, parts.status(), parts.endpoint.clone()));
+        parts.dashboard = dashboard
+            .transpose()
+            .map_err(|e| RunError::Dashboard(std::io::Error::other(e)))?;
         Ok(parts)
     }
 
@@ -189,7 +211,11 @@ impl Parts {
 
     /// Spawns the background tasks, which run until aborted.
     pub(crate) fn tasks(&self, ballast: Ballast, challenges: IntCounterVec) -> Vec<JoinHandle<()>> {
-        let Storage { log, snapshots, state } = self.storage.clone();
+        let Storage {
+            log,
+            snapshots,
+            state,
+        } = self.storage.clone();
         let (raft, raw) = (&self.raft, &self.config.raw);
         let mut tasks = vec![
             tokio::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
@@ -211,17 +237,33 @@ impl Parts {
             tokio::spawn(self.challenger(challenges).run()),
             tokio::spawn(self.reach().run()),
             tokio::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
-            tokio::spawn(refuse_revoked(state.clone(), self.map_versions.clone(), self.endpoint.clone())),
+            tokio::spawn(refuse_revoked(
+                state.clone(),
+                self.map_versions.clone(),
+                self.endpoint.clone(),
+            )),
         ];
         let (folder, volumes) = (raw.data_dir.clone(), self.volumes.clone());
-        tasks.push(tokio::spawn(free_space::watch_data(folder, raw.volume, ballast, volumes.clone())));
+        tasks.push(tokio::spawn(free_space::watch_data(
+            folder,
+            raw.volume,
+            ballast,
+            volumes.clone(),
+        )));
         if let Some(backups) = raw.backup.clone() {
             let (name, written) = (raw.name.to_string(), (state, snapshots));
             let (clock, watch) = (self.clock.clone(), self.backups.clone());
-            tasks.push(tokio::spawn(backup::run(backups.clone(), name, written, clock, watch)));
+            tasks.push(tokio::spawn(backup::run(
+                backups.clone(),
+                name,
+                written,
+                clock,
+                watch,
+            )));
             tasks.push(tokio::spawn(free_space::watch_backups(backups, volumes)));
         }
-        let announcing = own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
+        let announcing =
+            own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
         tasks.push(tokio::spawn(announcing));
         tasks
     }
@@ -250,8 +292,13 @@ impl Parts {
             state: self.storage.state.clone(),
             proposer: self.proposer.clone(),
             clock: self.clock.clone(),
-            graces: Graces { condemned_ms: raw.condemned_grace_ms, upload_ms: raw.upload_grace_ms },
-            first_level: raw.first_feature_level.unwrap_or(Release::own().newest_level),
+            graces: Graces {
+                condemned_ms: raw.condemned_grace_ms,
+                upload_ms: raw.upload_grace_ms,
+            },
+            first_level: raw
+                .first_feature_level
+                .unwrap_or(Release::own().newest_level),
         }
     }
 
@@ -282,12 +329,22 @@ impl Parts {
 
     fn members(&self) -> Members {
         let state = self.storage.state.clone();
-        Members { raft: self.raft.clone(), peers: self.peers.clone(), state }
+        Members {
+            raft: self.raft.clone(),
+            peers: self.peers.clone(),
+            state,
+        }
     }
 
     /// Builds the RPC service.
-    pub(crate) fn service(&self, endpoint: &Endpoint, metrics: Metrics) -> Result<Service, MetricsError> {
-        let calls = metrics.calls(&Vec::from_iter(CallKind::EVERY.iter().map(|kind| kind.as_str())))?;
+    pub(crate) fn service(
+        &self,
+        endpoint: &Endpoint,
+        metrics: Metrics,
+    ) -> Result<Service, MetricsError> {
+        let calls = metrics.calls(&Vec::from_iter(
+            CallKind::EVERY.iter().map(|kind| kind.as_str()),
+        ))?;
         let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
         let ops = MetadataOps::new(
             self.status(),
@@ -340,7 +397,10 @@ fn repairer(
 ) -> Repairer {
     let together_ms = (config.raw.down_after_ms / TOGETHER).max(TOGETHER_MS);
     let rules_of = move |repair: &RepairConfig| RepairRules {
-        policy: Policy { together_ms, override_halt: repair.override_halt },
+        policy: Policy {
+            together_ms,
+            override_halt: repair.override_halt,
+        },
         budget: Budget {
             to_disk: repair.slots_to_disk,
             from_disk: repair.slots_from_disk,
@@ -350,10 +410,15 @@ fn repairer(
     };
     let rules = Arc::new(Mutex::new(rules_of(&config.raw.repair)));
     let changed = rules.clone();
-    live::offer("repair", &RepairConfig::KEYS, &config.raw.repair, move |repair| {
-        *changed.lock().unwrap_or_else(PoisonError::into_inner) = rules_of(repair);
-        Ok(())
-    });
+    live::offer(
+        "repair",
+        &RepairConfig::KEYS,
+        &config.raw.repair,
+        move |repair| {
+            *changed.lock().unwrap_or_else(PoisonError::into_inner) = rules_of(repair);
+            Ok(())
+        },
+    );
     Repairer::new(
         raft.clone(),
         state.clone(),
@@ -367,8 +432,15 @@ fn repairer(
 /// Returns the other members, from the last applied membership and from the configuration.
 fn other_members(config: &Config, state: &State) -> Vec<(NodeName, Target)> {
     let applied = state.applied();
-    let known = applied.membership.membership.nodes.iter().filter(|(id, _)| **id != config.id);
-    let known = known.filter_map(|(_, member)| target(member)).map(|target| (target.node.clone(), target));
+    let known = applied
+        .membership
+        .membership
+        .nodes
+        .iter()
+        .filter(|(id, _)| **id != config.id);
+    let known = known
+        .filter_map(|(_, member)| target(member))
+        .map(|target| (target.node.clone(), target));
     let all: BTreeMap<NodeName, Target> = others(config).into_iter().chain(known).collect();
     all.into_iter().collect()
 }
@@ -394,7 +466,11 @@ async fn start_raft(
         max_payload_entries: 64,
         ..openraft::Config::default()
     };
-    let settings = Arc::new(settings.validate().map_err(|e| RunError::Raft(e.to_string()))?);
+    let settings = Arc::new(
+        settings
+            .validate()
+            .map_err(|e| RunError::Raft(e.to_string()))?,
+    );
     let network = Network::new(peers.clone(), snapshots);
     let raft = Raft::new(config.id, settings, network, log, machine).await;
     raft.map_err(|e| RunError::Raft(e.to_string()))
@@ -431,7 +507,8 @@ async fn avoid_leading_while_unfit(
             aside = now;
             peers.suppress_appends(aside);
         }
-        raft.runtime_config().elect(!aside && !snapshots.transfers.is_receiving());
+        raft.runtime_config()
+            .elect(!aside && !snapshots.transfers.is_receiving());
     }
 }
 

@@ -59,20 +59,30 @@ pub async fn rebuild_onto(
 ) -> Result<Rebuilt, RebuildError> {
     let identity = Identity::load(identity)?;
     let cluster = identity.cluster();
-    let failed = |source| RebuildError::Folder { path: out.display().to_string(), source };
+    let failed = |source| RebuildError::Folder {
+        path: out.display().to_string(),
+        source,
+    };
     let folder = ScratchFolder::beside(out).map_err(failed)?;
     let state = State::open(crate::view::anew(&folder.path().join("view"))?)?;
-    let snapshots =
-        SnapshotFolder::open(&folder.path().join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
-    backup.map(|backup| snapshots.restore(backup, &state)).transpose()?;
+    let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), cluster.0)
+        .map_err(SnapshotError::Io)?;
+    backup
+        .map(|backup| snapshots.restore(backup, &state))
+        .transpose()?;
     let endpoint = Endpoint::client(&identity)?;
-    let seeds: Addresses = seeds.iter().map(|s| (s.name.clone(), s.address.clone())).collect();
+    let seeds: Addresses = seeds
+        .iter()
+        .map(|s| (s.name.clone(), s.address.clone()))
+        .collect();
     let told = all_maps(&endpoint, &seeds).await?;
     let agreed = agree(told, map_of).map_err(|told| match map_of {
         Some(node) => RebuildError::NoChoice(node.clone()),
         None => {
-            let told: Vec<String> =
-                told.iter().map(|m| format!("{}: version {}", m.node, m.version)).collect();
+            let told: Vec<String> = told
+                .iter()
+                .map(|m| format!("{}: version {}", m.node, m.version))
+                .collect();
             RebuildError::NoAgreement(told.join(", "))
         }
     })?;
@@ -83,7 +93,11 @@ pub async fn rebuild_onto(
             "a data node's cluster map differs from the one used for the rebuild"
         );
     }
-    let Agreed { map, by: map_of, others: other_maps } = agreed;
+    let Agreed {
+        map,
+        by: map_of,
+        others: other_maps,
+    } = agreed;
     // The data nodes save their maps with a delay.
     let mut map = std::cmp::max_by_key(Topology::clone(&state.topology()), map, |map| map.version);
     // The backup's buckets and files may be in a pool that has been removed since.
@@ -91,10 +105,22 @@ pub async fn rebuild_onto(
         map.pools.entry(*id).or_insert_with(|| table.clone());
     }
     let found = Inventory::create(&folder.path().join("pieces"))?;
-    let mut report = Rebuilt { map_version: map.version, map_of, other_maps, ..Rebuilt::default() };
+    let mut report = Rebuilt {
+        map_version: map.version,
+        map_of,
+        other_maps,
+        ..Rebuilt::default()
+    };
     let mut last = None;
     for node in map.nodes.values() {
-        match list(&endpoint, &map, &target_of(&map, &node.name, &seeds), &found).await {
+        match list(
+            &endpoint,
+            &map,
+            &target_of(&map, &node.name, &seeds),
+            &found,
+        )
+        .await
+        {
             Ok(pieces) => {
                 report.pieces += pieces;
                 report.nodes.push(node.name.clone());
@@ -113,11 +139,24 @@ pub async fn rebuild_onto(
     found.check()?;
     if let Some(last) = last.filter(|_| !without_silent || report.nodes.is_empty()) {
         let nodes: Vec<&str> = report.silent.iter().map(NodeName::as_str).collect();
-        return Err(RebuildError::Silent { nodes: nodes.join(", "), last });
+        return Err(RebuildError::Silent {
+            nodes: nodes.join(", "),
+            last,
+        });
     }
     read_blocks(&endpoint, &map, &seeds, &found).await?;
     endpoint.close().await;
-    write(&Scratch { state, snapshots, folder }, out, &map, found, &mut report)?;
+    write(
+        &Scratch {
+            state,
+            snapshots,
+            folder,
+        },
+        out,
+        &map,
+        found,
+        &mut report,
+    )?;
     Ok(report)
 }
 
@@ -131,13 +170,20 @@ struct Scratch {
 /// Adds the collected data to the state and writes it as a snapshot, which is verified before it gets its
 /// final name.
 fn write(
-    Scratch { state, snapshots, folder }: &Scratch,
+    Scratch {
+        state,
+        snapshots,
+        folder,
+    }: &Scratch,
     out: &Path,
     map: &Topology,
     found: Inventory,
     report: &mut Rebuilt,
 ) -> Result<(), RebuildError> {
-    let failed = |source| RebuildError::Folder { path: out.display().to_string(), source };
+    let failed = |source| RebuildError::Folder {
+        path: out.display().to_string(),
+        source,
+    };
     state.adopt_map(map)?;
     let mut list = OutFile::create(&out.with_extension("files")).map_err(failed)?;
     let mut writer = Writer {

@@ -40,8 +40,14 @@ use crate::types::Member;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // The error messages document the variants.
 pub enum RecoverError {
-    #[error("{name} with id {id} is not a member according to its own Raft log (members: {members})")]
-    NotAMember { name: String, id: u64, members: String },
+    #[error(
+        "{name} with id {id} is not a member according to its own Raft log (members: {members})"
+    )]
+    NotAMember {
+        name: String,
+        id: u64,
+        members: String,
+    },
     #[error("{0} is already the only member, so no recovery is needed")]
     Alone(String),
     #[error(transparent)]
@@ -59,7 +65,11 @@ pub enum RecoverError {
     #[error("cannot modify {path}")]
     Io { path: String, source: io::Error },
     #[error("cannot swap {folder} with the new data directory {new}; {folder} is unchanged")]
-    Exchange { folder: String, new: String, source: io::Error },
+    Exchange {
+        folder: String,
+        new: String,
+        source: io::Error,
+    },
 }
 
 /// Result of a successful recovery.
@@ -87,9 +97,17 @@ impl Survivor {
     fn alone(&self) -> Result<Member, RecoverError> {
         let (id, name) = (self.config.id, self.config.raw.name.as_str());
         let Some(own) = self.membership.get_node(&id).filter(|own| own.name == name) else {
-            let known = self.standing.members.iter().map(|m| format!("{} {}", m.id, m.name));
+            let known = self
+                .standing
+                .members
+                .iter()
+                .map(|m| format!("{} {}", m.id, m.name));
             let members = known.collect::<Vec<_>>().join(", ");
-            return Err(RecoverError::NotAMember { name: name.to_string(), id, members });
+            return Err(RecoverError::NotAMember {
+                name: name.to_string(),
+                id,
+                members,
+            });
         };
         if self.membership.voter_ids().all(|voter| voter == id) {
             return Err(RecoverError::Alone(name.to_string()));
@@ -119,10 +137,22 @@ impl Survivor {
         let same = permissions.and_then(|p| fs::set_permissions(&building, p));
         same.map_err(cannot_change(&building))?;
         // Close all files before renaming the directory: the state database may create files by path.
-        let Self { lock: _lock, log, snapshots, state, standing, .. } = self;
+        let Self {
+            lock: _lock,
+            log,
+            snapshots,
+            state,
+            standing,
+            ..
+        } = self;
         drop((log, snapshots, state));
         let kept = swap(&folder, &building)?;
-        Ok(Recovered { standing, address, kept, snapshot })
+        Ok(Recovered {
+            standing,
+            address,
+            kept,
+            snapshot,
+        })
     }
 
     /// Builds the complete data directory of the recovered cluster in `folder`.
@@ -153,9 +183,16 @@ impl Survivor {
         // Close the state database before the directory is renamed.
         drop(state);
         let failed = |e: openraft::StorageError<u64>| RecoverError::Raft(e.to_string());
-        let mut log = LogStore::open(&folder.join("raft"), self.cluster, id, config.raw.name.as_str())?;
+        let mut log = LogStore::open(
+            &folder.join("raft"),
+            self.cluster,
+            id,
+            config.raw.name.as_str(),
+        )?;
         // New elections must use terms above every term this member has seen.
-        log.save_vote(&Vote::new(self.standing.term + 1, id)).await.map_err(failed)?;
+        log.save_vote(&Vote::new(self.standing.term + 1, id))
+            .await
+            .map_err(failed)?;
         // Start the log after the snapshot, so that a state database older than the snapshot is not trusted.
         if let Some(last) = meta.last_log_id {
             log.purge(last).await.map_err(failed)?;
@@ -175,14 +212,21 @@ fn swap(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
         let back = fs::rename(&kept, new);
         let new = if back.is_ok() { new } else { kept.as_path() };
         let [folder, new] = [folder, new].map(|path| path.display().to_string());
-        return Err(RecoverError::Exchange { folder, new, source });
+        return Err(RecoverError::Exchange {
+            folder,
+            new,
+            source,
+        });
     }
     sync_parent(folder).map_err(cannot_change(folder))?;
     Ok(kept)
 }
 
 fn cannot_change(path: &Path) -> impl FnOnce(io::Error) -> RecoverError + '_ {
-    move |source| RecoverError::Io { path: path.display().to_string(), source }
+    move |source| RecoverError::Io {
+        path: path.display().to_string(),
+        source,
+    }
 }
 
 #[cfg(test)]

@@ -29,7 +29,9 @@ pub enum RunError {
     Issuer(#[from] AuthorityError),
     #[error("the certificate is due for renewal but cannot be renewed: {0}")]
     Renewal(RpcError),
-    #[error("the certificate is for {found}, but the configuration is for metadata node {expected}")]
+    #[error(
+        "the certificate is for {found}, but the configuration is for metadata node {expected}"
+    )]
     WrongIdentity { found: String, expected: String },
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -37,7 +39,9 @@ pub enum RunError {
     Ops(#[from] OpsError),
     #[error("cannot start the dashboard: {0}")]
     Dashboard(std::io::Error),
-    #[error("the data directory belongs to member {found}, but the configuration is for member {expected}")]
+    #[error(
+        "the data directory belongs to member {found}, but the configuration is for member {expected}"
+    )]
     WrongMember { found: u64, expected: u64 },
     #[error(transparent)]
     NotAMember(#[from] NotAMember),

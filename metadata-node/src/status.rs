@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use wmall_kv::StoreError;
-use wmall_proto::capacity::{CapacityLevel, CapacityPlan, CapacityReport, Forecast, PlannedCapacity};
+use wmall_proto::capacity::{
+    CapacityLevel, CapacityPlan, CapacityReport, Forecast, PlannedCapacity,
+};
 use wmall_proto::grade::{Grade, GradeCounts};
 use wmall_proto::health::Upkeep;
 use wmall_proto::health::{GatewayStatus, MEMBER_BEHIND};
@@ -13,7 +15,8 @@ use wmall_proto::ids::ClusterId;
 use wmall_proto::job::{Job, JobState, JobView};
 use wmall_proto::network::NetworkStatus;
 use wmall_proto::status::{
-    ClusterStatus, DiskStatus, MemberStatus, NodeState, NodeStatus, RepairStatus, StopView, WriteStatus,
+    ClusterStatus, DiskStatus, MemberStatus, NodeState, NodeStatus, RepairStatus, StopView,
+    WriteStatus,
 };
 use wmall_proto::topology::{NodeInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
@@ -21,8 +24,8 @@ use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_an
 
 use crate::leader::mover::MoverReports;
 use crate::leader::{
-    Clocks, ClusterClock, Failures, GatewayReports, LinkMonitor, Liveness, Repairer, Space, Volumes,
-    refusing_groups, refusing_pools,
+    Clocks, ClusterClock, Failures, GatewayReports, LinkMonitor, Liveness, Repairer, Space,
+    Volumes, refusing_groups, refusing_pools,
 };
 use crate::raft::Peers;
 use crate::types::Raft;
@@ -51,7 +54,8 @@ pub(crate) struct StatusSource {
 
 /// The error for a stop that broken links make unsafe.
 fn cut_off(harm: &str, links: &str) -> RpcError {
-    RpcError::new(ErrorCode::Unsafe, format!("{harm}: there is {links}")).hint("repair these links first")
+    RpcError::new(ErrorCode::Unsafe, format!("{harm}: there is {links}"))
+        .hint("repair these links first")
 }
 
 impl StatusSource {
@@ -61,19 +65,27 @@ impl StatusSource {
 
     /// Returns the cluster status, and each pool's chunk counts by margin: the number of further pieces a
     /// chunk can lose.
-    pub(crate) fn with_margins(&self, now: Instant) -> Result<(ClusterStatus, Margins), StoreError> {
+    pub(crate) fn with_margins(
+        &self,
+        now: Instant,
+    ) -> Result<(ClusterStatus, Margins), StoreError> {
         let (chunks, margins) = self.state.grades_and_margins(&self.silent(now))?;
         Ok((self.with_grades(chunks, now), margins))
     }
 
     pub(crate) fn gateways(&self) -> Result<Vec<GatewayStatus>, StoreError> {
-        Ok(self
-            .gateways
-            .statuses(self.state.gateways()?, self.liveness.led_for(Instant::now()).unwrap_or_default()))
+        Ok(self.gateways.statuses(
+            self.state.gateways()?,
+            self.liveness.led_for(Instant::now()).unwrap_or_default(),
+        ))
     }
 
     pub(crate) fn traffic(&self) -> Result<Vec<wmall_proto::health::GatewayTraffic>, StoreError> {
-        Ok(self.gateways()?.into_iter().map(|gateway| self.gateways.traffic(gateway)).collect())
+        Ok(self
+            .gateways()?
+            .into_iter()
+            .map(|gateway| self.gateways.traffic(gateway))
+            .collect())
     }
 
     fn silent(&self, now: Instant) -> UnavailableDisks {
@@ -87,17 +99,28 @@ impl StatusSource {
         let chunk_bytes = counters.pools.values().map(|p| p.bytes).sum();
         let redundant_bytes = redundant_bytes(&topology, &counters);
         let space = Space::now(&topology, &counters, &self.liveness, now);
-        let Clocks { now_ms, behind_ms: clock_behind_ms, ahead_ms: clock_ahead_ms, all: clocks } =
-            self.clock.clocks();
+        let Clocks {
+            now_ms,
+            behind_ms: clock_behind_ms,
+            ahead_ms: clock_ahead_ms,
+            all: clocks,
+        } = self.clock.clocks();
         let capacity = space.report();
         let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, now_ms);
         let mut jobs = self.state.jobs();
-        jobs.extend(self.state.move_jobs().into_iter().flatten().map(|stored| stored.job));
+        jobs.extend(
+            self.state
+                .move_jobs()
+                .into_iter()
+                .flatten()
+                .map(|stored| stored.job),
+        );
         let in_state = |state: JobState| jobs.iter().filter(|j| j.state == state).count() as u64;
         ClusterStatus {
             cluster: self.cluster.to_string(),
             feature_level: counters.feature_level,
-            summary: summary(&chunks, &nodes, &capacity) + &outlook(&capacity, forecast.as_ref(), now_ms),
+            summary: summary(&chunks, &nodes, &capacity)
+                + &outlook(&capacity, forecast.as_ref(), now_ms),
             chunks,
             files: counters.files,
             objects: counters.objects,
@@ -137,7 +160,13 @@ impl StatusSource {
         network: &NetworkStatus,
         now: Instant,
     ) -> Result<StopView, RpcError> {
-        let voters: BTreeSet<u64> = self.raft.metrics().borrow().membership_config.voter_ids().collect();
+        let voters: BTreeSet<u64> = self
+            .raft
+            .metrics()
+            .borrow()
+            .membership_config
+            .voter_ids()
+            .collect();
         let members = self.members(now);
         let is_member = |name: &NodeName| members.iter().any(|member| member.name == name.as_str());
         let (metadata, data): (BTreeSet<_>, BTreeSet<_>) = stopped.into_iter().partition(is_member);
@@ -153,15 +182,29 @@ impl StatusSource {
             let follows = member.behind.is_some_and(|behind| behind <= MEMBER_BEHIND);
             voters.contains(&member.id) && answers && follows && !is_stopped
         };
-        let staying = BTreeSet::from_iter(members.iter().filter(stays).map(|member| member.name.clone()));
+        let staying = BTreeSet::from_iter(
+            members
+                .iter()
+                .filter(stays)
+                .map(|member| member.name.clone()),
+        );
         // A leader needs a link to each member of its majority.
-        let left = staying.iter().map(|leader| network.linked(leader, &staying)).max().unwrap_or(0);
+        let left = staying
+            .iter()
+            .map(|leader| network.linked(leader, &staying))
+            .max()
+            .unwrap_or(0);
         if !metadata.is_empty() && left * 2 <= voters.len() {
             if let Some(links) = network.describe_broken() {
-                return Err(cut_off("the remaining metadata nodes may not form a quorum", &links));
+                return Err(cut_off(
+                    "the remaining metadata nodes may not form a quorum",
+                    &links,
+                ));
             }
-            let reason =
-                format!("only {left} of {} metadata nodes would remain, which is not a quorum", voters.len());
+            let reason = format!(
+                "only {left} of {} metadata nodes would remain, which is not a quorum",
+                voters.len()
+            );
             return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
                 "first start the members that are down, or stop fewer at a time; see `wmall meta \
                      member ls`",
@@ -170,7 +213,10 @@ impl StatusSource {
         if let Some(links) = network.describe_broken()
             && let Some(zone) = self.zone_without_writes(&data, network, now)
         {
-            return Err(cut_off(&format!("zone {zone} would reach too few data nodes to write"), &links));
+            return Err(cut_off(
+                &format!("zone {zone} would reach too few data nodes to write"),
+                &links,
+            ));
         }
         self.without(&data, now).map_err(RpcError::internal)
     }
@@ -189,25 +235,40 @@ impl StatusSource {
         let zones = broken.filter_map(|link| zone_of(&link.from).zip(zone_of(&link.to)));
         let cuts = BTreeSet::from_iter(zones.flat_map(|(a, b)| [(a, b), (b, a)]));
         let refusing = |zone, stopped: &BTreeSet<NodeName>| {
-            let is_reached =
-                |node: &NodeInfo| !cuts.contains(&(zone, &node.zone)) && !stopped.contains(&node.name);
-            let disks = taking.iter().copied().filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
+            let is_reached = |node: &NodeInfo| {
+                !cuts.contains(&(zone, &node.zone)) && !stopped.contains(&node.name)
+            };
+            let disks = taking
+                .iter()
+                .copied()
+                .filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
             refusing_groups(&topology, &disks.collect())
         };
-        let harmed =
-            cuts.iter().find(|(zone, _)| refusing(*zone, stopped) > refusing(*zone, &BTreeSet::new()));
+        let harmed = cuts
+            .iter()
+            .find(|(zone, _)| refusing(*zone, stopped) > refusing(*zone, &BTreeSet::new()));
         harmed.map(|(zone, _)| zone.to_string())
     }
 
     /// Predicts the effect of stopping the given data nodes, in addition to those in maintenance.
-    pub(crate) fn without(&self, stopped: &BTreeSet<NodeName>, now: Instant) -> Result<StopView, StoreError> {
+    pub(crate) fn without(
+        &self,
+        stopped: &BTreeSet<NodeName>,
+        now: Instant,
+    ) -> Result<StopView, StoreError> {
         let topology = self.state.topology();
         let (_, counters) = self.state.counters();
         let now_ms = self.clock.now_ms();
         let is_away = |node: &NodeInfo| {
-            stopped.contains(&node.name) || node.maintenance_until_ms.is_some_and(|until| until > now_ms)
+            stopped.contains(&node.name)
+                || node
+                    .maintenance_until_ms
+                    .is_some_and(|until| until > now_ms)
         };
-        let away = topology.disks.values().filter(|d| topology.nodes.get(&d.node).is_some_and(is_away));
+        let away = topology
+            .disks
+            .values()
+            .filter(|d| topology.nodes.get(&d.node).is_some_and(is_away));
         let away: HashSet<DiskId> = away.map(|disk| disk.id).collect();
         let nodes = self.nodes(&topology, &counters, now);
         let taking = self.taking(&nodes);
@@ -235,11 +296,20 @@ impl StatusSource {
     }
 
     /// Computes the capacity report and forecast for a hypothetical hardware change.
-    pub(crate) fn plan(&self, plan: &CapacityPlan, now: Instant) -> Result<PlannedCapacity, RpcError> {
+    pub(crate) fn plan(
+        &self,
+        plan: &CapacityPlan,
+        now: Instant,
+    ) -> Result<PlannedCapacity, RpcError> {
         let (topology, (_, counters)) = (self.state.topology(), self.state.counters());
         let space = Space::now(&topology, &counters, &self.liveness, now).changed(plan)?;
         let capacity = space.report();
-        let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, self.clock.now_ms());
+        let forecast = space.forecast(
+            &self.state,
+            &self.mover.savings(),
+            &capacity,
+            self.clock.now_ms(),
+        );
         Ok(PlannedCapacity { capacity, forecast })
     }
 
@@ -255,7 +325,9 @@ impl StatusSource {
             )
         });
         RepairStatus {
-            moving: rows.map(|r| r.sources.iter().flatten().count() as u64).sum(),
+            moving: rows
+                .map(|r| r.sources.iter().flatten().count() as u64)
+                .sum(),
             waiting: plan.waiting.values().sum(),
             stuck: plan.stuck.values().sum(),
             halted,
@@ -270,7 +342,11 @@ impl StatusSource {
             let well = disk.writable && disk.fenced_before_ms <= now_ms && !disk.quarantined;
             node.state == NodeState::Up && (well || node.silent_ms.is_none())
         };
-        nodes.iter().flat_map(|n| n.disks.iter().filter(move |d| takes(n, d))).map(|d| d.id).collect()
+        nodes
+            .iter()
+            .flat_map(|n| n.disks.iter().filter(move |d| takes(n, d)))
+            .map(|d| d.id)
+            .collect()
     }
 
     fn writes(
@@ -285,7 +361,11 @@ impl StatusSource {
         WriteStatus {
             refusing: refusing_pools(topology, &taking),
             fenced_before_ms: counters.fenced_before_ms,
-            waiting_ms: self.liveness.led_for(now).filter(|_| restored).map(|led| led.as_millis() as u64),
+            waiting_ms: self
+                .liveness
+                .led_for(now)
+                .filter(|_| restored)
+                .map(|led| led.as_millis() as u64),
         }
     }
 
@@ -295,11 +375,20 @@ impl StatusSource {
         // wait behind Raft's write, which waits for this one.
         let metrics = self.raft.metrics().borrow().clone();
         let matched = |id| {
-            if id == metrics.id { metrics.last_log_index } else { crate::raft::matched_index(&metrics, id) }
+            if id == metrics.id {
+                metrics.last_log_index
+            } else {
+                crate::raft::matched_index(&metrics, id)
+            }
         };
         // A member that is not the leader gets no responses, so it reports no member as unresponsive.
         let led = self.liveness.led_for(now).unwrap_or_default();
-        self.peers.answers().retain(|name| metrics.membership_config.nodes().any(|(_, m)| m.name == name));
+        self.peers.answers().retain(|name| {
+            metrics
+                .membership_config
+                .nodes()
+                .any(|(_, m)| m.name == name)
+        });
         let member = |(id, node): (&u64, &crate::types::Member)| {
             let (silent, report) = match node.name == self.name.as_str() {
                 true => (Duration::ZERO, Some(self.peers.report())),
@@ -312,7 +401,10 @@ impl StatusSource {
                 address: node.address.to_string(),
                 leader: metrics.current_leader == Some(*id),
                 matched,
-                behind: metrics.last_log_index.zip(matched).map(|(last, held)| last.saturating_sub(held)),
+                behind: metrics
+                    .last_log_index
+                    .zip(matched)
+                    .map(|(last, held)| last.saturating_sub(held)),
                 silent_ms: silent.as_millis() as u64,
                 backup: report.as_ref().and_then(|report| report.backup.clone()),
                 facts: report.as_ref().map(|report| report.facts),
@@ -324,7 +416,11 @@ impl StatusSource {
 
     fn nodes(&self, topology: &Topology, counters: &Counters, now: Instant) -> Vec<NodeStatus> {
         let slots = slots_by_disk(topology);
-        topology.nodes.values().map(|node| self.node((topology, &slots), counters, node, now)).collect()
+        topology
+            .nodes
+            .values()
+            .map(|node| self.node((topology, &slots), counters, node, now))
+            .collect()
     }
 
     fn node(
@@ -335,40 +431,50 @@ impl StatusSource {
         now: Instant,
     ) -> NodeStatus {
         let (state, silent, heard) = self.liveness.of(&node.name, now);
-        let (returns, facts) = (self.liveness.returns(&node.name, now), self.liveness.facts(&node.name));
-        let disks = topology.disks.values().filter(|d| d.node == node.name).map(|disk| {
-            let heartbeat = heard.get(&disk.id);
-            let slots = slots.get(&disk.id).copied().unwrap_or_default();
-            DiskStatus {
-                id: disk.id,
-                name: disk.name.clone(),
-                incarnation: disk.incarnation,
-                weight: disk.weight,
-                max_bytes: disk.max_bytes,
-                capacity_bytes: heartbeat.map_or(disk.max_bytes, |b| b.capacity_bytes.min(disk.max_bytes)),
-                waiting_weight: disk.weight_waits.then_some(disk.configured_weight),
-                used_bytes: heartbeat.map_or(0, |b| b.used_bytes),
-                segment_bytes: heartbeat.map_or(0, |b| b.segment_bytes),
-                pieces: heartbeat.map_or(0, |b| b.pieces),
-                tickets: counters.tickets.get(&disk.id).copied().unwrap_or(0),
-                dirty_groups: slots.dirty,
-                slots: slots.all,
-                draining: disk.draining,
-                quarantined: disk.quarantined_ms.is_some(),
-                writable: heartbeat.is_some_and(|b| b.writable),
-                failed: silent.is_some() && heartbeat.is_none_or(|b| b.failed),
-                delay_ms: heartbeat.map_or(0, |b| b.delay_ms),
-                fenced_before_ms: heartbeat.map_or(0, |b| b.fenced_before_ms),
-                scrub_late_ms: heartbeat.map_or(0, |b| b.scrub_late_ms),
-            }
-        });
+        let (returns, facts) = (
+            self.liveness.returns(&node.name, now),
+            self.liveness.facts(&node.name),
+        );
+        let disks = topology
+            .disks
+            .values()
+            .filter(|d| d.node == node.name)
+            .map(|disk| {
+                let heartbeat = heard.get(&disk.id);
+                let slots = slots.get(&disk.id).copied().unwrap_or_default();
+                DiskStatus {
+                    id: disk.id,
+                    name: disk.name.clone(),
+                    incarnation: disk.incarnation,
+                    weight: disk.weight,
+                    max_bytes: disk.max_bytes,
+                    capacity_bytes: heartbeat
+                        .map_or(disk.max_bytes, |b| b.capacity_bytes.min(disk.max_bytes)),
+                    waiting_weight: disk.weight_waits.then_some(disk.configured_weight),
+                    used_bytes: heartbeat.map_or(0, |b| b.used_bytes),
+                    segment_bytes: heartbeat.map_or(0, |b| b.segment_bytes),
+                    pieces: heartbeat.map_or(0, |b| b.pieces),
+                    tickets: counters.tickets.get(&disk.id).copied().unwrap_or(0),
+                    dirty_groups: slots.dirty,
+                    slots: slots.all,
+                    draining: disk.draining,
+                    quarantined: disk.quarantined_ms.is_some(),
+                    writable: heartbeat.is_some_and(|b| b.writable),
+                    failed: silent.is_some() && heartbeat.is_none_or(|b| b.failed),
+                    delay_ms: heartbeat.map_or(0, |b| b.delay_ms),
+                    fenced_before_ms: heartbeat.map_or(0, |b| b.fenced_before_ms),
+                    scrub_late_ms: heartbeat.map_or(0, |b| b.scrub_late_ms),
+                }
+            });
         NodeStatus {
             name: node.name.clone(),
             zone: node.zone.clone(),
             waiting_zone: node.waiting_zone.clone(),
             address: node.address.clone(),
             state,
-            maintenance_until_ms: node.maintenance_until_ms.filter(|until| *until > self.clock.now_ms()),
+            maintenance_until_ms: node
+                .maintenance_until_ms
+                .filter(|until| *until > self.clock.now_ms()),
             silent_ms: silent.map(|d| d.as_millis() as u64),
             failed_calls: self.failures.of(node),
             release: self.state.release_of(&node.name),
@@ -381,18 +487,34 @@ impl StatusSource {
 
 /// Returns a job with its progress. `stuck` is the number of slots on its disks that cannot be moved.
 pub(crate) fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
-    let parts = job.disks.iter().map(|disk| slots_and_sources(topology, *disk));
-    let (slots_left, leaving) = parts.fold((0, 0), |sum, (slots, sources)| (sum.0 + slots, sum.1 + sources));
+    let parts = job
+        .disks
+        .iter()
+        .map(|disk| slots_and_sources(topology, *disk));
+    let (slots_left, leaving) = parts.fold((0, 0), |sum, (slots, sources)| {
+        (sum.0 + slots, sum.1 + sources)
+    });
     let ended = job.state.has_ended();
     let eta_ms = JobView::eta(&job, slots_left + leaving, now_ms).filter(|_| !ended);
-    JobView { job, slots_left, leaving, stuck: if ended { 0 } else { stuck }, eta_ms }
+    JobView {
+        job,
+        slots_left,
+        leaving,
+        stuck: if ended { 0 } else { stuck },
+        eta_ms,
+    }
 }
 
 /// Returns the unfinished jobs, newest first. Works on any member, so stuck slots are not counted.
 pub(crate) fn jobs_under_way(state: &State, now_ms: u64) -> Vec<JobView> {
     let topology = state.topology();
-    let jobs = state.jobs().into_iter().rev().filter(|job| !job.state.has_ended());
-    jobs.map(|job| job_view(&topology, job, 0, now_ms)).collect()
+    let jobs = state
+        .jobs()
+        .into_iter()
+        .rev()
+        .filter(|job| !job.state.has_ended());
+    jobs.map(|job| job_view(&topology, job, 0, now_ms))
+        .collect()
 }
 
 /// The number of slots on a disk: in total, and dirty.
@@ -418,7 +540,10 @@ fn slots_by_disk(topology: &Topology) -> HashMap<DiskId, Slots> {
 
 fn redundant_bytes(topology: &Topology, counters: &Counters) -> u64 {
     let of_pool = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
-        topology.pools.get(id).map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
+        topology
+            .pools
+            .get(id)
+            .map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
     };
     counters.pools.iter().map(of_pool).sum()
 }
@@ -433,7 +558,9 @@ fn fullness(capacity: &CapacityReport) -> String {
         CapacityLevel::Safe => String::new(),
         CapacityLevel::Warning => format!(" Filling up: {ratio}; the alarm threshold is 0.70."),
         CapacityLevel::Danger => format!(" Nearly full: {ratio}; writes stop at 0.90."),
-        CapacityLevel::WritesStopped => format!(" Full: {ratio}; only validators can write, up to 0.95."),
+        CapacityLevel::WritesStopped => {
+            format!(" Full: {ratio}; only validators can write, up to 0.95.")
+        }
         CapacityLevel::LedgerStopped => format!(" Full: {ratio}; all writes are rejected."),
     }
 }
@@ -443,20 +570,33 @@ fn fullness(capacity: &CapacityReport) -> String {
 fn outlook(capacity: &CapacityReport, forecast: Option<&Forecast>, now_ms: u64) -> String {
     const DAY_MS: u64 = 86_400_000;
     let days = match forecast {
-        Some(forecast) if capacity.level == CapacityLevel::Safe => match forecast.alarm_in_ms(now_ms) {
-            Some(ms) => {
-                format!(" The completeness ratio will reach 0.70 in {} days at the earliest.", ms / DAY_MS)
+        Some(forecast) if capacity.level == CapacityLevel::Safe => {
+            match forecast.alarm_in_ms(now_ms) {
+                Some(ms) => {
+                    format!(
+                        " The completeness ratio will reach 0.70 in {} days at the earliest.",
+                        ms / DAY_MS
+                    )
+                }
+                None => " The completeness ratio is not growing.".into(),
             }
-            None => " The completeness ratio is not growing.".into(),
-        },
+        }
         _ => String::new(),
     };
     let largest = match &capacity.without_largest_node {
-        Some(loss) if capacity.needed_bytes == 0 || loss.ratio_ppm < CapacityLevel::WRITES_STOP_PPM => {
-            format!(" The data would still fit without the largest node, {}.", loss.name)
+        Some(loss)
+            if capacity.needed_bytes == 0 || loss.ratio_ppm < CapacityLevel::WRITES_STOP_PPM =>
+        {
+            format!(
+                " The data would still fit without the largest node, {}.",
+                loss.name
+            )
         }
         Some(loss) if loss.ratio_ppm >= CapacityReport::NO_ROOM_PPM => {
-            format!(" Without {}, there would be too few nodes for the pools' redundancy schemes.", loss.name)
+            format!(
+                " Without {}, there would be too few nodes for the pools' redundancy schemes.",
+                loss.name
+            )
         }
         Some(loss) => {
             format!(
@@ -472,8 +612,11 @@ fn outlook(capacity: &CapacityReport, forecast: Option<&Forecast>, now_ms: u64) 
 
 /// Returns the status summary: whether the data is safe and, if not, why.
 fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport) -> String {
-    let silent: Vec<&str> =
-        nodes.iter().filter(|n| n.state != NodeState::Up).map(|n| n.name.as_str()).collect();
+    let silent: Vec<&str> = nodes
+        .iter()
+        .filter(|n| n.state != NodeState::Up)
+        .map(|n| n.name.as_str())
+        .collect();
     let mut because = match silent.len() {
         0 => String::new(),
         _ => format!(
@@ -484,11 +627,15 @@ fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport
         ),
     };
     let disks = || {
-        let up = nodes.iter().filter(|n| n.state == NodeState::Up && n.silent_ms.is_some());
+        let up = nodes
+            .iter()
+            .filter(|n| n.state == NodeState::Up && n.silent_ms.is_some());
         up.flat_map(|n| n.disks.iter().map(move |d| (n, d)))
     };
     let named = |which: &dyn Fn(&DiskStatus) -> bool| {
-        let names = disks().filter(|(_, d)| which(d)).map(|(n, d)| format!("{}/{}", n.name, d.name));
+        let names = disks()
+            .filter(|(_, d)| which(d))
+            .map(|(n, d)| format!("{}/{}", n.name, d.name));
         names.collect::<Vec<_>>().join(", ")
     };
     let failed = named(&|d| d.failed);
@@ -508,9 +655,15 @@ fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport
                 chunks.warning
             )
         }
-        Grade::Danger => format!("In danger: one more failure could lose {} chunks.", chunks.danger),
+        Grade::Danger => format!(
+            "In danger: one more failure could lose {} chunks.",
+            chunks.danger
+        ),
         Grade::Unavailable => {
-            format!("Unavailable: {} chunks cannot be read until their disks come back.", chunks.unavailable)
+            format!(
+                "Unavailable: {} chunks cannot be read until their disks come back.",
+                chunks.unavailable
+            )
         }
         Grade::Lost => format!("Lost: {} chunks have too few pieces left.", chunks.lost),
     };

@@ -27,7 +27,9 @@ use wmall_transport::{Identity, IdentityError};
 use crate::born::Born;
 use crate::config::Config;
 use crate::raft::position::{members_to_raft, to_raft};
-use crate::raft::{LogStore, LogStoreError, Machine, SnapshotError, SnapshotFolder, SnapshotSummary};
+use crate::raft::{
+    LogStore, LogStoreError, Machine, SnapshotError, SnapshotFolder, SnapshotSummary,
+};
 use crate::types::{Member, TypeConfig};
 use crate::view::{self, ViewError};
 
@@ -39,9 +41,13 @@ type Entry = openraft::Entry<TypeConfig>;
 pub enum SurvivorError {
     #[error("{0} is not an initialised metadata node directory")]
     NotInitialised(String),
-    #[error("the data directory belongs to member {found}, but the configuration is for member {expected}")]
+    #[error(
+        "the data directory belongs to member {found}, but the configuration is for member {expected}"
+    )]
     WrongMember { found: u64, expected: u64 },
-    #[error("the metadata node in {0} has never been part of a cluster, so there is nothing to read")]
+    #[error(
+        "the metadata node in {0} has never been part of a cluster, so there is nothing to read"
+    )]
     NeverTookPart(String),
     #[error(transparent)]
     Folder(#[from] FolderError),
@@ -129,14 +135,25 @@ impl Survivor {
     /// Opens the configured data directory as that of a member of `cluster`.
     pub(crate) async fn open_as(config: &Config, cluster: [u8; 16]) -> Result<Self, SurvivorError> {
         let folder = &config.raw.data_dir;
-        let read = |source| SurvivorError::Io { path: folder.display().to_string(), source };
+        let read = |source| SurvivorError::Io {
+            path: folder.display().to_string(),
+            source,
+        };
         let no_member = || SurvivorError::NotInitialised(folder.display().to_string());
         let born = Born::load(folder).map_err(read)?.ok_or_else(no_member)?;
         if born.id != config.id {
-            return Err(SurvivorError::WrongMember { found: born.id, expected: config.id });
+            return Err(SurvivorError::WrongMember {
+                found: born.id,
+                expected: config.id,
+            });
         }
         let lock = FolderLock::acquire(folder)?;
-        let mut log = LogStore::open(&folder.join("raft"), cluster, config.id, config.raw.name.as_str())?;
+        let mut log = LogStore::open(
+            &folder.join("raft"),
+            cluster,
+            config.id,
+            config.raw.name.as_str(),
+        )?;
         if log.is_pristine() {
             return Err(SurvivorError::NeverTookPart(folder.display().to_string()));
         }
@@ -149,8 +166,11 @@ impl Survivor {
         let behind = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index + 1);
         let unapplied = behind(in_map)..behind(last);
         let later = last_membership(&mut log, unapplied.clone()).await?;
-        let membership =
-            later.unwrap_or_else(|| members_to_raft(applied.membership.clone()).membership().clone());
+        let membership = later.unwrap_or_else(|| {
+            members_to_raft(applied.membership.clone())
+                .membership()
+                .clone()
+        });
         let last_term = last.map_or(0, |id| id.leader_id.term);
         let voted = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
         let standing = Standing {
@@ -164,7 +184,17 @@ impl Survivor {
             members: known(&membership),
         };
         let config = config.clone();
-        Ok(Self { config, cluster, log, snapshots, state, standing, membership, unapplied, lock })
+        Ok(Self {
+            config,
+            cluster,
+            log,
+            snapshots,
+            state,
+            standing,
+            membership,
+            unapplied,
+            lock,
+        })
     }
 
     /// Returns the member's Raft position and membership.
@@ -195,7 +225,9 @@ impl Survivor {
             next += entries.len() as u64;
             machine.apply(entries).await?;
         }
-        state.failed().map_or(Ok((snapshots, state)), |error| Err(error.into()))
+        state
+            .failed()
+            .map_or(Ok((snapshots, state)), |error| Err(error.into()))
     }
 
     /// Writes the state up to the end of this member's log to a snapshot file for [`crate::restore`]. The
@@ -213,10 +245,15 @@ impl Survivor {
 }
 
 /// Reads entries from the start of `range`, as many as fit in one message. Fails if an entry is missing.
-async fn page(log: &mut LogStore, range: std::ops::Range<u64>) -> Result<Vec<Entry>, SurvivorError> {
+async fn page(
+    log: &mut LogStore,
+    range: std::ops::Range<u64>,
+) -> Result<Vec<Entry>, SurvivorError> {
     let entries = log.limited_get_log_entries(range.start, range.end).await?;
     let mut places = (range.start..).zip(&entries);
-    let missing = places.find(|(index, entry)| entry.log_id.index != *index).map(|(index, _)| index);
+    let missing = places
+        .find(|(index, entry)| entry.log_id.index != *index)
+        .map(|(index, _)| index);
     match missing {
         Some(entry) => Err(SurvivorError::Hole { entry }),
         None if entries.is_empty() => Err(SurvivorError::Hole { entry: range.start }),
@@ -261,10 +298,16 @@ pub(crate) fn beside(path: &Path, suffix: &str) -> PathBuf {
 
 /// Syncs the parent directory of `path`, which makes a rename durable.
 pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent = path
+        .parent()
+        .filter(|p| !p.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     File::open(parent)?.sync_all()
 }
 
 fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> SurvivorError + '_ {
-    move |source| SurvivorError::Io { path: path.display().to_string(), source }
+    move |source| SurvivorError::Io {
+        path: path.display().to_string(),
+        source,
+    }
 }

@@ -23,5 +23,9 @@ pub type Raft = openraft::Raft<TypeConfig>;
 /// Returns the call target for a member, or `None` if its name is invalid.
 pub fn target(member: &Member) -> Option<wmall_transport::Target> {
     let node = NodeName::new(member.name.as_str()).ok()?;
-    Some(wmall_transport::Target { role: Role::Metadata, node, address: member.address.clone() })
+    Some(wmall_transport::Target {
+        role: Role::Metadata,
+        node,
+        address: member.address.clone(),
+    })
 }

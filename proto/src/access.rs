@@ -52,7 +52,9 @@ impl Role {
 
     /// The first six entries of [`Self::EVERY`]. Deprecated: it cannot grow, because an array's length is part of its
     /// type.
-    pub const ALL: [Self; 6] = *Self::EVERY.first_chunk().expect("there are at least six roles");
+    pub const ALL: [Self; 6] = *Self::EVERY
+        .first_chunk()
+        .expect("there are at least six roles");
 
     /// All roles.
     pub const EVERY: &[Self] = &[
@@ -68,7 +70,11 @@ impl Role {
     /// Returns the role under which the cluster map and the audit log record this one. Clients of format 2 read both,
     /// and cannot decode later roles.
     pub fn recorded_as(self) -> Self {
-        if self == Self::Gateway { Self::Viewer } else { self }
+        if self == Self::Gateway {
+            Self::Viewer
+        } else {
+            self
+        }
     }
 
     /// Returns the role's name as it appears in a certificate's URI.
@@ -175,7 +181,10 @@ impl Role {
                     | C::ReadLeaf
             ),
             Self::Viewer => {
-                matches!(call, C::Renew | C::GetTopology | C::Read | C::Status | C::OpenDashboard)
+                matches!(
+                    call,
+                    C::Renew | C::GetTopology | C::Read | C::Status | C::OpenDashboard
+                )
             }
         }
     }
@@ -186,7 +195,14 @@ fn moves_objects(call: CallKind) -> bool {
     use CallKind as C;
     matches!(
         call,
-        C::Read | C::Commit | C::WriteBatch | C::Resolve | C::Put | C::PutBatch | C::ReadPiece | C::ReadBatch
+        C::Read
+            | C::Commit
+            | C::WriteBatch
+            | C::Resolve
+            | C::Put
+            | C::PutBatch
+            | C::ReadPiece
+            | C::ReadBatch
     )
 }
 
@@ -210,7 +226,11 @@ impl fmt::Display for Role {
 impl FromStr for Role {
     type Err = ();
     fn from_str(text: &str) -> Result<Self, ()> {
-        Self::EVERY.iter().copied().find(|r| r.as_str() == text).ok_or(())
+        Self::EVERY
+            .iter()
+            .copied()
+            .find(|r| r.as_str() == text)
+            .ok_or(())
     }
 }
 
@@ -271,12 +291,19 @@ mod tests {
     #[test]
     fn the_table_is_as_it_should_be_for_every_role_and_call() {
         for &kind in CallKind::EVERY {
-            let (_, expected) = TABLE.iter().find(|(k, _)| *k == kind).expect("a row for every call");
+            let (_, expected) = TABLE
+                .iter()
+                .find(|(k, _)| *k == kind)
+                .expect("a row for every call");
             let letter = |role: &Role| match role {
                 Role::Viewer => 'w',
                 role => role.as_str().as_bytes()[0] as char,
             };
-            let found: String = Role::EVERY.iter().filter(|r| r.may_call(kind)).map(letter).collect();
+            let found: String = Role::EVERY
+                .iter()
+                .filter(|r| r.may_call(kind))
+                .map(letter)
+                .collect();
             assert_eq!(found, *expected, "{}", kind.as_str());
         }
     }

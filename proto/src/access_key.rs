@@ -43,7 +43,8 @@ impl ImportedKey {
     /// `BadRequest` if a request could not be signed with the key, or its secret is too short.
     pub fn check(&self) -> Result<(), RpcError> {
         let is_valid = |text: &str, shortest| {
-            (shortest..=128).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+            (shortest..=128).contains(&text.len())
+                && text.bytes().all(|byte| byte.is_ascii_graphic())
         };
         let reason = if !is_valid(&self.name, 3) || self.name.contains(['/', ',', '=', ':']) {
             "the id of a key has 3 to 128 ASCII characters, without spaces or any of / , = :"
@@ -73,8 +74,12 @@ impl std::str::FromStr for KeyId {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bytes = text.strip_prefix("WM").and_then(|digits| parse_hex(&digits.to_lowercase()));
-        bytes.map(Self).ok_or("the id of an access key is WM followed by 18 hexadecimal digits")
+        let bytes = text
+            .strip_prefix("WM")
+            .and_then(|digits| parse_hex(&digits.to_lowercase()));
+        bytes
+            .map(Self)
+            .ok_or("the id of an access key is WM followed by 18 hexadecimal digits")
     }
 }
 
@@ -126,9 +131,17 @@ impl AccessKey {
         }
         let within = |scopes: &[Scope], limits: &[Scope]| -> Vec<Scope> {
             let narrow = |scope: &Scope| {
-                let covers = |limit: &&Scope| limit.bucket.is_none() || limit.bucket == scope.bucket;
-                let limit = limits.iter().filter(covers).map(|limit| limit.access).max()?;
-                Some(Scope { bucket: scope.bucket.clone(), access: scope.access.min(limit) })
+                let covers =
+                    |limit: &&Scope| limit.bucket.is_none() || limit.bucket == scope.bucket;
+                let limit = limits
+                    .iter()
+                    .filter(covers)
+                    .map(|limit| limit.access)
+                    .max()?;
+                Some(Scope {
+                    bucket: scope.bucket.clone(),
+                    access: scope.access.min(limit),
+                })
             };
             scopes.iter().filter_map(narrow).collect()
         };
@@ -154,17 +167,33 @@ mod tests {
 
     #[test]
     fn a_key_allows_exactly_what_it_and_its_user_both_allow() {
-        let all = ["a:read", "a:admin", "b:write", "*:read", "*:write"].map(|s| s.parse::<Scope>().unwrap());
-        let subset = |bits: usize| (0..5).filter(|i| bits >> i & 1 == 1).map(|i| all[i].clone()).collect();
+        let all = ["a:read", "a:admin", "b:write", "*:read", "*:write"]
+            .map(|s| s.parse::<Scope>().unwrap());
+        let subset = |bits: usize| {
+            (0..5)
+                .filter(|i| bits >> i & 1 == 1)
+                .map(|i| all[i].clone())
+                .collect()
+        };
         for (of_key, of_user) in (0..32).flat_map(|key| (0..32).map(move |user| (key, user))) {
             let (id, user, of_user): (_, _, Vec<Scope>) =
                 (KeyId([0; 9]), "u".parse().unwrap(), subset(of_user));
-            let key = AccessKey { id, user, scopes: subset(of_key), created_ms: 0, expires_ms: None };
+            let key = AccessKey {
+                id,
+                user,
+                scopes: subset(of_key),
+                created_ms: 0,
+                expires_ms: None,
+            };
             let effective = key.effective_scopes(&of_user);
             for bucket in [None, "a".parse().ok(), "b".parse().ok(), "c".parse().ok()] {
                 for access in [Access::Read, Access::Write, Access::Admin] {
-                    let allows = |scopes: &[Scope]| scopes.iter().any(|s| s.allows(bucket.as_ref(), access));
-                    assert_eq!(allows(&effective), allows(&of_user) && (of_key == 0 || allows(&key.scopes)));
+                    let allows =
+                        |scopes: &[Scope]| scopes.iter().any(|s| s.allows(bucket.as_ref(), access));
+                    assert_eq!(
+                        allows(&effective),
+                        allows(&of_user) && (of_key == 0 || allows(&key.scopes))
+                    );
                 }
             }
         }

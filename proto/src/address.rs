@@ -71,7 +71,10 @@ impl Address {
 
     /// Returns an address with the same host and the given port.
     pub fn at_port(&self, port: u16) -> Self {
-        Self { host: self.host.clone(), port }
+        Self {
+            host: self.host.clone(),
+            port,
+        }
     }
 
     /// Returns false for a wildcard host or port 0, which can only be bound.
@@ -87,7 +90,9 @@ impl Address {
                 SocketAddr::from((ip, self.port))
             }
             // A public address often belongs to a NAT, and not to the machine.
-            Host::Ip(IpAddr::V4(ip)) if !(ip.is_private() || ip.is_loopback() || ip.is_link_local()) => {
+            Host::Ip(IpAddr::V4(ip))
+                if !(ip.is_private() || ip.is_loopback() || ip.is_link_local()) =>
+            {
                 SocketAddr::from(([0; 4], self.port))
             }
             Host::Ip(ip) => SocketAddr::new(ip, self.port),
@@ -103,13 +108,20 @@ impl Address {
     /// 0.
     pub fn parse_dialled(text: &str) -> Result<Self, AddressError> {
         let address: Self = text.parse()?;
-        if address.can_be_dialled() { Ok(address) } else { Err(AddressError::Undialable(address)) }
+        if address.can_be_dialled() {
+            Ok(address)
+        } else {
+            Err(AddressError::Undialable(address))
+        }
     }
 }
 
 impl From<SocketAddr> for Address {
     fn from(address: SocketAddr) -> Self {
-        Self { host: Host::Ip(address.ip().to_canonical()), port: address.port() }
+        Self {
+            host: Host::Ip(address.ip().to_canonical()),
+            port: address.port(),
+        }
     }
 }
 
@@ -132,7 +144,10 @@ impl FromStr for Address {
             return Err(AddressError::Brackets(text.to_string()));
         }
         let port = port.parse().map_err(|_| malformed())?;
-        Ok(Self { host: Host::Name(HostName::new(host.to_ascii_lowercase())?), port })
+        Ok(Self {
+            host: Host::Name(HostName::new(host.to_ascii_lowercase())?),
+            port,
+        })
     }
 }
 
@@ -161,13 +176,26 @@ text_schema!(Address, "HOST:PORT, with an IPv6 address in brackets.");
 
 impl<'de> Deserialize<'de> for Address {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(serde::de::Error::custom)
     }
 }
 
 /// Name and address of a metadata node. The text form is `NAME=HOST:PORT`.
 #[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema,
+    Debug,
+    Clone,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Encode,
+    Decode,
+    Serialize,
+    Deserialize,
+    JsonSchema,
 )]
 #[serde(deny_unknown_fields)]
 pub struct MetadataAddress {
@@ -187,10 +215,14 @@ impl FromStr for MetadataAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, address) =
-            text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
+        let (name, address) = text
+            .split_once('=')
+            .ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
         let name = NodeName::new(name).map_err(|e| e.to_string())?;
-        Ok(Self { name, address: Address::parse_dialled(address).map_err(|e| e.to_string())? })
+        Ok(Self {
+            name,
+            address: Address::parse_dialled(address).map_err(|e| e.to_string())?,
+        })
     }
 }
 
@@ -212,14 +244,30 @@ mod tests {
             let address: Address = text.parse().unwrap();
             assert_eq!(address.to_string(), shown);
             assert_eq!(shown.parse(), Ok(address.clone()));
-            assert_eq!(codec::decode::<Address>(&codec::encode(&address)), Ok(address));
+            assert_eq!(
+                codec::decode::<Address>(&codec::encode(&address)),
+                Ok(address)
+            );
         }
-        for text in
-            ["", "7400", "a", "a:", "a:b", "a:70000", "::1:7400", "10.0.0:7400", "a b:1", "a..b:1", "-a:1"]
-        {
+        for text in [
+            "",
+            "7400",
+            "a",
+            "a:",
+            "a:b",
+            "a:70000",
+            "::1:7400",
+            "10.0.0:7400",
+            "a b:1",
+            "a..b:1",
+            "-a:1",
+        ] {
             assert!(text.parse::<Address>().is_err(), "{text}");
         }
-        assert_eq!("::1:7400".parse::<Address>(), Err(AddressError::Brackets("::1:7400".into())));
+        assert_eq!(
+            "::1:7400".parse::<Address>(),
+            Err(AddressError::Brackets("::1:7400".into()))
+        );
     }
 
     #[test]
@@ -229,7 +277,10 @@ mod tests {
         }
         let bound = |text: &str| Address::parse_dialled(text).unwrap().to_bind().to_string();
         assert_eq!(bound("203.0.113.7:7400"), "0.0.0.0:7400");
-        assert_eq!((bound("10.0.0.1:1"), bound("meta-1:1")), ("10.0.0.1:1".into(), "[::]:1".into()));
+        assert_eq!(
+            (bound("10.0.0.1:1"), bound("meta-1:1")),
+            ("10.0.0.1:1".into(), "[::]:1".into())
+        );
     }
 
     #[test]

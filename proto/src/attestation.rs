@@ -62,7 +62,10 @@ impl Attestation {
     /// Signs the attestation with the disk's key.
     pub fn sign(self, cluster: &ClusterId, key: &SigningKey) -> SignedAttestation {
         let signature = key.sign(&self.signing_bytes(cluster)).to_bytes();
-        SignedAttestation { attestation: self, signature }
+        SignedAttestation {
+            attestation: self,
+            signature,
+        }
     }
 }
 
@@ -75,7 +78,8 @@ impl SignedAttestation {
     pub fn verify(&self, cluster: &ClusterId, key: &[u8; 32]) -> Result<(), BadAttestation> {
         let key = VerificationKey::try_from(*key).map_err(|_| BadAttestation)?;
         let signature = Signature::from_bytes(&self.signature);
-        key.verify(&signature, &self.attestation.signing_bytes(cluster)).map_err(|_| BadAttestation)
+        key.verify(&signature, &self.attestation.signing_bytes(cluster))
+            .map_err(|_| BadAttestation)
     }
 }
 
@@ -117,6 +121,9 @@ mod tests {
             change(&mut forged.attestation);
             assert_eq!(forged.verify(&cluster, &public), Err(BadAttestation));
         }
-        assert_eq!(signed.verify(&ClusterId([8; 16]), &public), Err(BadAttestation));
+        assert_eq!(
+            signed.verify(&ClusterId([8; 16]), &public),
+            Err(BadAttestation)
+        );
     }
 }

@@ -30,7 +30,10 @@ impl Attributes {
 
     /// Returns the value of the first header with this name.
     pub fn header(&self, name: &str) -> Option<&[u8]> {
-        self.headers.iter().find(|(stored, _)| stored == name).map(|(_, value)| value.as_slice())
+        self.headers
+            .iter()
+            .find(|(stored, _)| stored == name)
+            .map(|(_, value)| value.as_slice())
     }
 
     /// Checks the size limit.
@@ -42,7 +45,8 @@ impl Attributes {
         if self.etag.len() <= 128 && crate::codec::encode(self).len() <= MAX_ATTRIBUTE_BYTES {
             return Ok(());
         }
-        let reason = format!("attributes are limited to {MAX_ATTRIBUTE_BYTES} bytes, and an ETag to 128");
+        let reason =
+            format!("attributes are limited to {MAX_ATTRIBUTE_BYTES} bytes, and an ETag to 128");
         Err(RpcError::new(ErrorCode::OutOfBounds, reason))
     }
 }

@@ -70,24 +70,37 @@ impl Signer {
         debug_assert!(leaves.len() <= MAX_BATCH);
         let (root, paths) = tree(leaves.iter().map(|bytes| leaf(bytes)).collect());
         let signature = key.sign(&self.statement(&root)).to_bytes();
-        paths.into_iter().map(|path| BatchSignature { path, signature }).collect()
+        paths
+            .into_iter()
+            .map(|path| BatchSignature { path, signature })
+            .collect()
     }
 
     /// Signs one leaf.
     pub(crate) fn sign_one(&self, bytes: &[u8], key: &SigningKey) -> BatchSignature {
         let signature = key.sign(&self.statement(&leaf(bytes))).to_bytes();
-        BatchSignature { path: [None; MAX_DEPTH], signature }
+        BatchSignature {
+            path: [None; MAX_DEPTH],
+            signature,
+        }
     }
 }
 
 impl BatchSignature {
     /// Computes the root from a leaf and its Merkle path.
     pub(crate) fn signed_root(&self, signer: &Signer, bytes: &[u8]) -> SignedRoot {
-        let root = self.path.iter().flatten().fold(leaf(bytes), |below, sibling| match sibling.is_left {
-            true => node(&sibling.hash, &below),
-            false => node(&below, &sibling.hash),
-        });
-        SignedRoot { statement: signer.statement(&root), signature: self.signature }
+        let root = self
+            .path
+            .iter()
+            .flatten()
+            .fold(leaf(bytes), |below, sibling| match sibling.is_left {
+                true => node(&sibling.hash, &below),
+                false => node(&below, &sibling.hash),
+            });
+        SignedRoot {
+            statement: signer.statement(&root),
+            signature: self.signature,
+        }
     }
 
     /// Returns true if the signature covers only one receipt.
@@ -106,16 +119,26 @@ pub struct SignedRoot {
 impl SignedRoot {
     /// Returns true if the signature is valid for `key`.
     pub fn verify(&self, key: &VerificationKey) -> bool {
-        key.verify(&Signature::from_bytes(&self.signature), &self.statement).is_ok()
+        key.verify(&Signature::from_bytes(&self.signature), &self.statement)
+            .is_ok()
     }
 }
 
 fn leaf(bytes: &[u8]) -> Hash {
-    *blake3::Hasher::new().update(&[0]).update(bytes).finalize().as_bytes()
+    *blake3::Hasher::new()
+        .update(&[0])
+        .update(bytes)
+        .finalize()
+        .as_bytes()
 }
 
 fn node(left: &Hash, right: &Hash) -> Hash {
-    *blake3::Hasher::new().update(&[1]).update(left).update(right).finalize().as_bytes()
+    *blake3::Hasher::new()
+        .update(&[1])
+        .update(left)
+        .update(right)
+        .finalize()
+        .as_bytes()
 }
 
 /// Returns the Merkle root of these leaves and the path of each leaf.
@@ -124,12 +147,23 @@ fn tree(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
     for depth in 0..MAX_DEPTH {
         for (number, path) in paths.iter_mut().enumerate() {
             let own = number >> depth;
-            let Some(hash) = level.get(own ^ 1) else { continue };
+            let Some(hash) = level.get(own ^ 1) else {
+                continue;
+            };
             if let Some(free) = path.iter_mut().find(|sibling| sibling.is_none()) {
-                *free = Some(Sibling { is_left: own % 2 == 1, hash: *hash });
+                *free = Some(Sibling {
+                    is_left: own % 2 == 1,
+                    hash: *hash,
+                });
             }
         }
-        let up = |pair: &[Hash]| if let [left, right] = pair { node(left, right) } else { pair[0] };
+        let up = |pair: &[Hash]| {
+            if let [left, right] = pair {
+                node(left, right)
+            } else {
+                pair[0]
+            }
+        };
         level = level.chunks(2).map(up).collect();
     }
     (level.first().copied().unwrap_or_default(), paths)

@@ -80,7 +80,9 @@ pub struct Loss {
 }
 
 /// How full the cluster is. Ratios are in millionths.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct CapacityReport {
     /// Completeness ratio (how full the cluster is): the larger of `overall_ppm` and `held_ppm`.
     pub ratio_ppm: u64,
@@ -173,8 +175,10 @@ impl Forecast {
     /// Returns the milliseconds until the ratio reaches 0.70 with 10% probability. Returns `None` if it is
     /// already reached or more than 100 years away.
     pub fn alarm_in_ms(&self, now_ms: u64) -> Option<u64> {
-        let alarm =
-            self.crossings.iter().find(|c| c.ratio_ppm == CapacityLevel::WARNING_PPM && !c.reached)?;
+        let alarm = self
+            .crossings
+            .iter()
+            .find(|c| c.ratio_ppm == CapacityLevel::WARNING_PPM && !c.reached)?;
         Some(alarm.p90_ms?.saturating_sub(now_ms))
     }
 }

@@ -132,7 +132,9 @@ pub struct PieceView {
 }
 
 /// Whether a piece counts towards its chunk's redundancy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum PieceState {
     /// The disk issued a receipt for the piece and is responding.
@@ -171,8 +173,17 @@ impl ChunkCommit {
         upload: UploadId,
         (pool, scheme): (PoolId, Scheme),
     ) -> Option<SignedReceipt> {
-        let ReceiptProof { disk, incarnation, slot, signature } = *proof;
-        let digest = if scheme.is_striped() { *self.digests.get(usize::from(slot))? } else { self.id.0 };
+        let ReceiptProof {
+            disk,
+            incarnation,
+            slot,
+            signature,
+        } = *proof;
+        let digest = if scheme.is_striped() {
+            *self.digests.get(usize::from(slot))?
+        } else {
+            self.id.0
+        };
         let receipt = Receipt {
             disk,
             incarnation,

@@ -44,14 +44,17 @@ pub enum CodecError {
 type Config = Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>>;
 
 fn config() -> Config {
-    bincode::config::standard().with_fixed_int_encoding().with_limit::<MAX_MESSAGE>()
+    bincode::config::standard()
+        .with_fixed_int_encoding()
+        .with_limit::<MAX_MESSAGE>()
 }
 
 /// Encodes a value. Encoding never fails for this crate's types.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
     // The writer is a vector and none of our `Encode` implementations can fail, so there is no error to
     // report. Every decoder would reject the empty fallback.
-    bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding()).unwrap_or_default()
+    bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding())
+        .unwrap_or_default()
 }
 
 /// Decodes a value that fills `bytes` exactly.
@@ -61,7 +64,10 @@ pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
 /// Fails if `bytes` is longer than [`MAX_MESSAGE`], is malformed, or continues after the value.
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     if bytes.len() > MAX_MESSAGE {
-        return Err(CodecError::TooLarge { length: bytes.len(), limit: MAX_MESSAGE });
+        return Err(CodecError::TooLarge {
+            length: bytes.len(),
+            limit: MAX_MESSAGE,
+        });
     }
     let (value, used) = bincode::decode_from_slice(bytes, config())
         .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
@@ -79,7 +85,10 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
 pub fn check_frame_length(prefix: [u8; 4]) -> Result<usize, CodecError> {
     let length = u32::from_le_bytes(prefix) as usize;
     if length > MAX_MESSAGE {
-        return Err(CodecError::TooLarge { length, limit: MAX_MESSAGE });
+        return Err(CodecError::TooLarge {
+            length,
+            limit: MAX_MESSAGE,
+        });
     }
     Ok(length)
 }
@@ -97,7 +106,9 @@ pub fn encode_frame<T: Encode>(value: &T) -> Vec<u8> {
 fn describe_decode_error(error: DecodeError) -> String {
     match error {
         DecodeError::UnexpectedEnd { .. } => "unexpected end of input".into(),
-        DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => "a length exceeds the limit".into(),
+        DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => {
+            "a length exceeds the limit".into()
+        }
         DecodeError::UnexpectedVariant { found, .. } => format!("unknown tag {found}"),
         DecodeError::Utf8 { .. } => "a string is not UTF-8".into(),
         DecodeError::Other(why) => why.into(),
@@ -117,11 +128,20 @@ mod tests {
         // Sixteen bytes that declare a vector of 2^60 entries.
         let mut bytes = (1u64 << 60).to_le_bytes().to_vec();
         bytes.extend_from_slice(&[0; 8]);
-        assert!(matches!(decode::<Vec<u8>>(&bytes), Err(CodecError::Malformed(_))));
-        assert!(matches!(decode::<Vec<String>>(&bytes), Err(CodecError::Malformed(_))));
+        assert!(matches!(
+            decode::<Vec<u8>>(&bytes),
+            Err(CodecError::Malformed(_))
+        ));
+        assert!(matches!(
+            decode::<Vec<String>>(&bytes),
+            Err(CodecError::Malformed(_))
+        ));
         assert_eq!(
             check_frame_length(u32::MAX.to_le_bytes()),
-            Err(CodecError::TooLarge { length: u32::MAX as usize, limit: MAX_MESSAGE })
+            Err(CodecError::TooLarge {
+                length: u32::MAX as usize,
+                limit: MAX_MESSAGE
+            })
         );
     }
 
@@ -129,7 +149,10 @@ mod tests {
     fn trailing_bytes_are_an_error() {
         let mut bytes = encode(&7u32);
         bytes.push(0);
-        assert_eq!(decode::<u32>(&bytes), Err(CodecError::Trailing { extra: 1 }));
+        assert_eq!(
+            decode::<u32>(&bytes),
+            Err(CodecError::Trailing { extra: 1 })
+        );
     }
 
     proptest! {

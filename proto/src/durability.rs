@@ -38,7 +38,9 @@ impl Promised {
             disks: disks.clone().count(),
             disks_needed,
             zones: zones_of(topology, disks),
-            zones_needed: zones_of(topology, row.slots.iter().copied()).min(2).min(disks_needed),
+            zones_needed: zones_of(topology, row.slots.iter().copied())
+                .min(2)
+                .min(disks_needed),
         }
     }
 
@@ -49,5 +51,9 @@ impl Promised {
 }
 
 fn zones_of(topology: &Topology, disks: impl Iterator<Item = DiskId>) -> usize {
-    disks.filter_map(|disk| topology.node_of(disk)).map(|node| &node.zone).collect::<BTreeSet<_>>().len()
+    disks
+        .filter_map(|disk| topology.node_of(disk))
+        .map(|node| &node.zone)
+        .collect::<BTreeSet<_>>()
+        .len()
 }

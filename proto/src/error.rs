@@ -10,7 +10,9 @@ use crate::address::MetadataAddress;
 use crate::names::NodeName;
 
 /// Stable error code. Scripts match on these, so a code never changes its meaning.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorCode {
     /// The request violates the protocol or a limit.
@@ -167,7 +169,16 @@ impl fmt::Display for ErrorCode {
 
 /// An error response, with a stable code, a reason and a hint.
 #[derive(
-    Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, thiserror::Error, JsonSchema,
+    Debug,
+    Clone,
+    PartialEq,
+    Eq,
+    Encode,
+    Decode,
+    Serialize,
+    Deserialize,
+    thiserror::Error,
+    JsonSchema,
 )]
 #[error("{code}: {reason}")]
 pub struct RpcError {
@@ -182,7 +193,11 @@ pub struct RpcError {
 impl RpcError {
     /// Creates an error without a hint.
     pub fn new(code: ErrorCode, reason: impl Into<String>) -> Self {
-        Self { code, reason: reason.into(), hint: String::new() }
+        Self {
+            code,
+            reason: reason.into(),
+            hint: String::new(),
+        }
     }
 
     /// Sets the hint, which says what to try.
@@ -193,7 +208,8 @@ impl RpcError {
 
     /// Creates a `not_found` error for an unknown data node.
     pub fn unknown_node(node: &NodeName) -> Self {
-        Self::not_found(format!("data node named {node}")).hint("list the data nodes with `wmall node ls`")
+        Self::not_found(format!("data node named {node}"))
+            .hint("list the data nodes with `wmall node ls`")
     }
 
     /// Creates a `not_leader` error whose hint names the leader, if known.
@@ -205,7 +221,8 @@ impl RpcError {
     /// Returns the leader's name from the hint of a `not_leader` error.
     pub fn leader_name(&self) -> Option<&str> {
         let hint = Some(self.hint.as_str()).filter(|_| self.code == ErrorCode::NotLeader);
-        hint.map(|hint| hint.split_once('=').map_or(hint, |(name, _)| name)).filter(|name| !name.is_empty())
+        hint.map(|hint| hint.split_once('=').map_or(hint, |(name, _)| name))
+            .filter(|name| !name.is_empty())
     }
 
     /// Returns the leader's name and address from the hint of a `not_leader` error.
@@ -231,12 +248,25 @@ mod tests {
     #[test]
     fn only_peer_specific_errors_count_as_own_view() {
         use ErrorCode as E;
-        let passing =
-            [E::NotLeader, E::NoQuorum, E::Unreachable, E::Timeout, E::Busy, E::ShuttingDown, E::StaleRow];
+        let passing = [
+            E::NotLeader,
+            E::NoQuorum,
+            E::Unreachable,
+            E::Timeout,
+            E::Busy,
+            E::ShuttingDown,
+            E::StaleRow,
+        ];
         for code in passing {
             assert!(code.is_transient() && code.is_own_view(), "{code}");
         }
-        for code in [E::Denied, E::Internal, E::DiskFull, E::DiskFailed, E::Corrupt] {
+        for code in [
+            E::Denied,
+            E::Internal,
+            E::DiskFull,
+            E::DiskFailed,
+            E::Corrupt,
+        ] {
             assert!(!code.is_transient() && code.is_own_view(), "{code}");
         }
         let verdicts = [

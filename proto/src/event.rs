@@ -137,7 +137,10 @@ impl fmt::Display for EventKind {
             }
             Self::DiskBack { disk } => write!(f, "{disk} is responding again"),
             Self::DiskUnvouched { disk, groups } => {
-                write!(f, "{disk} may have lost data; its {groups} placement groups are being rechecked")
+                write!(
+                    f,
+                    "{disk} may have lost data; its {groups} placement groups are being rechecked"
+                )
             }
             Self::DiskCopied { disk } => {
                 write!(
@@ -179,7 +182,10 @@ impl fmt::Display for EventKind {
             Self::RepairResumed => f.write_str("repairs resumed"),
             Self::JobDone { job, what } => write!(f, "job {job} is done: {what} is empty"),
             Self::DiskQuarantined { disk, why } => {
-                write!(f, "{disk} is quarantined: {why}; its data is being rebuilt on other disks")
+                write!(
+                    f,
+                    "{disk} is quarantined: {why}; its data is being rebuilt on other disks"
+                )
             }
         }
     }

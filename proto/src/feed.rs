@@ -88,9 +88,11 @@ impl FeedPage {
     /// `more` set.
     pub fn put_off(self, position: u64) -> Self {
         match self {
-            Self::Items { items, .. } if !items.is_empty() => {
-                Self::Items { position, items: Vec::new(), more: true }
-            }
+            Self::Items { items, .. } if !items.is_empty() => Self::Items {
+                position,
+                items: Vec::new(),
+                more: true,
+            },
             page => page,
         }
     }

@@ -58,7 +58,9 @@ pub struct ObjectRecord {
 }
 
 /// Pin state of a file. A pin keeps a file that has no name from being deleted.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Pin {
     /// The file is not pinned.
@@ -120,7 +122,8 @@ pub enum ListEntry {
 impl ListEntry {
     /// Returns the entry for an object: its common prefix if it has one, and otherwise the object itself.
     pub fn of(object: ObjectEntry, prefix: &str, delimiter: &str) -> Self {
-        let common = common_prefix(object.name.as_str(), prefix, delimiter).and_then(|p| p.parse().ok());
+        let common =
+            common_prefix(object.name.as_str(), prefix, delimiter).and_then(|p| p.parse().ok());
         common.map_or(Self::Object(object), |prefix| Self::Prefix { prefix })
     }
 

@@ -42,7 +42,13 @@ pub enum Grade {
 
 impl Grade {
     /// All grades, best first.
-    pub const ALL: [Self; 5] = [Self::Stable, Self::Warning, Self::Danger, Self::Unavailable, Self::Lost];
+    pub const ALL: [Self; 5] = [
+        Self::Stable,
+        Self::Warning,
+        Self::Danger,
+        Self::Unavailable,
+        Self::Lost,
+    ];
 
     /// Returns the grade's name, as printed and used in metrics.
     pub fn as_str(self) -> &'static str {
@@ -57,7 +63,9 @@ impl Grade {
 }
 
 /// Number of chunks in each redundancy grade.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct GradeCounts {
     /// Chunks graded stable.
     pub stable: u64,
@@ -90,7 +98,11 @@ impl GradeCounts {
 
     /// Returns the worst grade of any chunk, or `Stable` if there are no chunks.
     pub fn worst(&self) -> Grade {
-        Grade::ALL.into_iter().rev().find(|&g| self.get(g) > 0).unwrap_or(Grade::Stable)
+        Grade::ALL
+            .into_iter()
+            .rev()
+            .find(|&g| self.get(g) > 0)
+            .unwrap_or(Grade::Stable)
     }
 
     fn slot(&mut self, grade: Grade) -> &mut u64 {

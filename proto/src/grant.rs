@@ -75,24 +75,47 @@ pub struct Pass {
 impl Grant {
     /// Returns the pass for the grant's chunk with this index.
     pub fn pass(&self, index: usize) -> Option<Pass> {
-        let Self { epoch, file, expires_ms, .. } = *self;
-        self.tags.get(index).map(|&tag| Pass { epoch, file, expires_ms, tag })
+        let Self {
+            epoch,
+            file,
+            expires_ms,
+            ..
+        } = *self;
+        self.tags.get(index).map(|&tag| Pass {
+            epoch,
+            file,
+            expires_ms,
+            tag,
+        })
     }
 }
 
 fn add_actor(hasher: &mut blake3::Hasher, Actor { role, name }: &Actor) {
-    hasher.update(role.as_str().as_bytes()).update(&[0]).update(name.as_str().as_bytes()).update(&[0]);
+    hasher
+        .update(role.as_str().as_bytes())
+        .update(&[0])
+        .update(name.as_str().as_bytes())
+        .update(&[0]);
 }
 
 impl GrantKey {
     /// Derives the key of an epoch from the cluster's secret, which data nodes never get.
     pub fn derive(cluster_secret: &[u8; 32], epoch: u64) -> Self {
-        Self { epoch, secret: blake3::keyed_hash(cluster_secret, &epoch.to_le_bytes()).into() }
+        Self {
+            epoch,
+            secret: blake3::keyed_hash(cluster_secret, &epoch.to_le_bytes()).into(),
+        }
     }
 
     fn tag(&self, to: &Actor, (file, chunk): (&FileId, &ChunkId), expires_ms: u64) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new_keyed(&self.secret);
-        add_actor(hasher.update(&file.0).update(&chunk.0).update(&expires_ms.to_le_bytes()), to);
+        add_actor(
+            hasher
+                .update(&file.0)
+                .update(&chunk.0)
+                .update(&expires_ms.to_le_bytes()),
+            to,
+        );
         hasher.finalize()
     }
 
@@ -113,7 +136,13 @@ impl GrantKey {
     /// # Errors
     ///
     /// Fails with [`ErrorCode::Denied`] otherwise.
-    pub fn check(&self, pass: &Pass, caller: &Actor, chunk: &ChunkId, now_ms: u64) -> Result<(), RpcError> {
+    pub fn check(
+        &self,
+        pass: &Pass,
+        caller: &Actor,
+        chunk: &ChunkId,
+        now_ms: u64,
+    ) -> Result<(), RpcError> {
         // Comparing a `blake3::Hash` takes constant time.
         let why = match () {
             () if pass.epoch != self.epoch => {
@@ -125,7 +154,10 @@ impl GrantKey {
             () if pass.expires_ms <= now_ms => "has expired",
             () => return Ok(()),
         };
-        Err(RpcError::new(ErrorCode::Denied, format!("the read grant {why}")).hint("request a new grant"))
+        Err(
+            RpcError::new(ErrorCode::Denied, format!("the read grant {why}"))
+                .hint("request a new grant"),
+        )
     }
 }
 
@@ -143,25 +175,50 @@ mod tests {
 
     #[test]
     fn a_pass_holds_only_for_its_caller_chunk_key_and_time() {
-        let actor = |role, name: &str| Actor { role, name: name.parse().unwrap() };
+        let actor = |role, name: &str| Actor {
+            role,
+            name: name.parse().unwrap(),
+        };
         let (key, alice) = (GrantKey::derive(&[1; 32], 7), actor(Role::Client, "alice"));
         let chunks = [ChunkId([2; 32]), ChunkId([3; 32])];
-        let pass = key.grant(&alice, FileId([4; 32]), &chunks, 1000).pass(0).unwrap();
-        assert_eq!(key.check(&pass, &alice, &chunks[0], pass.expires_ms - 1), Ok(()));
-        assert!(key.check(&pass, &alice, &chunks[0], pass.expires_ms).is_err());
+        let pass = key
+            .grant(&alice, FileId([4; 32]), &chunks, 1000)
+            .pass(0)
+            .unwrap();
+        assert_eq!(
+            key.check(&pass, &alice, &chunks[0], pass.expires_ms - 1),
+            Ok(())
+        );
+        assert!(
+            key.check(&pass, &alice, &chunks[0], pass.expires_ms)
+                .is_err()
+        );
         assert!(key.check(&pass, &alice, &chunks[1], 0).is_err());
         for thief in [actor(Role::Client, "bob"), actor(Role::Validator, "alice")] {
             assert!(key.check(&pass, &thief, &chunks[0], 0).is_err());
         }
         for other in [GrantKey::derive(&[1; 32], 8), GrantKey::derive(&[9; 32], 7)] {
-            assert!(other.check(&Pass { epoch: other.epoch, ..pass }, &alice, &chunks[0], 0).is_err());
+            assert!(
+                other
+                    .check(
+                        &Pass {
+                            epoch: other.epoch,
+                            ..pass
+                        },
+                        &alice,
+                        &chunks[0],
+                        0
+                    )
+                    .is_err()
+            );
         }
         let bytes = codec::encode(&pass);
         for bit in 0..bytes.len() * 8 {
             let mut altered = bytes.clone();
             altered[bit / 8] ^= 1 << (bit % 8);
             assert!(
-                key.check(&codec::decode(&altered).unwrap(), &alice, &chunks[0], 0).is_err(),
+                key.check(&codec::decode(&altered).unwrap(), &alice, &chunks[0], 0)
+                    .is_err(),
                 "bit {bit}"
             );
         }

@@ -29,7 +29,9 @@ pub use upkeep::{MirrorReport, MirrorStatus, UPKEEP_CODES, Upkeep};
 use crate::status::ClusterStatus;
 
 /// Severity of a finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
     /// No data is lost and no requests are rejected yet, but that may follow.
@@ -82,7 +84,11 @@ pub const CODES: [&str; TABLE.len()] = {
 
 /// Returns the worst severity among the findings that are not muted.
 pub fn worst(findings: &[Finding]) -> Option<Severity> {
-    findings.iter().filter(|f| !f.muted).map(|f| f.severity).max()
+    findings
+        .iter()
+        .filter(|f| !f.muted)
+        .map(|f| f.severity)
+        .max()
 }
 
 /// Runs all health checks. Returns the findings with the most severe first and the muted ones last.
@@ -95,15 +101,19 @@ pub const CHAIN_HALTS: [&str; 3] = ["CHAIN_FORKED", "CHAIN_STOPPED", "CHAIN_WAIT
 
 /// Returns the finding that best explains why the chain produces no blocks, if any does.
 pub fn chain_halt(findings: &[Finding]) -> Option<&Finding> {
-    CHAIN_HALTS.iter().find_map(|code| findings.iter().find(|finding| finding.code == *code))
+    CHAIN_HALTS
+        .iter()
+        .find_map(|code| findings.iter().find(|finding| finding.code == *code))
 }
 
 /// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restored
 /// metadata does not list.
 pub fn keep_deletion_held(findings: &mut [Finding]) {
-    for finding in findings.iter_mut().filter(|finding| finding.code == "DELETION_HELD") {
-        finding.advice =
-            "do not allow deletion until the validators have checked and repaired the chain's archive";
+    for finding in findings
+        .iter_mut()
+        .filter(|finding| finding.code == "DELETION_HELD")
+    {
+        finding.advice = "do not allow deletion until the validators have checked and repaired the chain's archive";
     }
 }
 
@@ -128,10 +138,26 @@ pub fn access_health(is_held: bool) -> Vec<Finding> {
 /// Like [`health`], but also includes the findings of the chain and the gateways. The cluster's mutes apply to these too.
 pub fn health_with(status: &ClusterStatus, others: &[Finding]) -> Vec<Finding> {
     let finding = |promise: &Promise| {
-        let &Promise { code, severity, advice, broken, .. } = promise;
-        Some(Finding { code, severity, what: broken(status)?, advice, muted: false })
+        let &Promise {
+            code,
+            severity,
+            advice,
+            broken,
+            ..
+        } = promise;
+        Some(Finding {
+            code,
+            severity,
+            what: broken(status)?,
+            advice,
+            muted: false,
+        })
     };
-    let mut findings: Vec<Finding> = TABLE.iter().filter_map(finding).chain(others.to_vec()).collect();
+    let mut findings: Vec<Finding> = TABLE
+        .iter()
+        .filter_map(finding)
+        .chain(others.to_vec())
+        .collect();
     for finding in &mut findings {
         finding.muted = status.mutes.iter().any(|mute| mute.code == finding.code);
     }

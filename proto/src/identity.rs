@@ -100,14 +100,20 @@ impl fmt::Display for Scope {
 impl FromStr for Scope {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let malformed = || format!("invalid scope {text:?}; use BUCKET:read, BUCKET:write or BUCKET:admin");
+        let malformed =
+            || format!("invalid scope {text:?}; use BUCKET:read, BUCKET:write or BUCKET:admin");
         let (bucket, access) = text.rsplit_once(':').ok_or_else(malformed)?;
-        let access = [Access::Read, Access::Write, Access::Admin].into_iter().find(|a| a.as_str() == access);
+        let access = [Access::Read, Access::Write, Access::Admin]
+            .into_iter()
+            .find(|a| a.as_str() == access);
         let bucket = match bucket {
             "*" => None,
             name => Some(BucketName::new(name).map_err(|e| e.to_string())?),
         };
-        Ok(Self { bucket, access: access.ok_or_else(malformed)? })
+        Ok(Self {
+            bucket,
+            access: access.ok_or_else(malformed)?,
+        })
     }
 }
 
@@ -117,11 +123,16 @@ impl Serialize for Scope {
     }
 }
 
-text_schema!(Scope, "BUCKET:read, BUCKET:write or BUCKET:admin, with * for every bucket.");
+text_schema!(
+    Scope,
+    "BUCKET:read, BUCKET:write or BUCKET:admin, with * for every bucket."
+);
 
 impl<'de> Deserialize<'de> for Scope {
     fn deserialize<D: serde::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        String::deserialize(d)?.parse().map_err(serde::de::Error::custom)
+        String::deserialize(d)?
+            .parse()
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -245,7 +256,8 @@ mod hex {
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<[u8; 32], D::Error> {
-        parse_hex(&String::deserialize(d)?).ok_or_else(|| serde::de::Error::custom("expected 64 hex digits"))
+        parse_hex(&String::deserialize(d)?)
+            .ok_or_else(|| serde::de::Error::custom("expected 64 hex digits"))
     }
 }
 
@@ -277,14 +289,20 @@ mod tests {
 
     #[test]
     fn a_scope_allows_what_it_says_and_less() {
-        let (blocks, other) = (BucketName::new("blocks").unwrap(), BucketName::new("other").unwrap());
+        let (blocks, other) = (
+            BucketName::new("blocks").unwrap(),
+            BucketName::new("other").unwrap(),
+        );
         let write = scope("blocks:write");
-        assert!(write.allows(Some(&blocks), Access::Read) && write.allows(Some(&blocks), Access::Write));
+        assert!(
+            write.allows(Some(&blocks), Access::Read) && write.allows(Some(&blocks), Access::Write)
+        );
         assert!(!write.allows(Some(&blocks), Access::Admin));
         assert!(!write.allows(Some(&other), Access::Read), "another bucket");
         assert!(!write.allows(None, Access::Read), "all buckets");
         assert!(
-            scope("*:read").allows(None, Access::Read) && scope("*:read").allows(Some(&other), Access::Read)
+            scope("*:read").allows(None, Access::Read)
+                && scope("*:read").allows(Some(&other), Access::Read)
         );
         assert!(!scope("*:read").allows(Some(&other), Access::Write));
         for text in ["blocks:write", "*:admin"] {
@@ -297,7 +315,10 @@ mod tests {
 
     #[test]
     fn a_line_of_the_audit_log_commits_to_each_of_its_parts() {
-        let by = Some(Actor { role: Role::Admin, name: NodeName::new("ops").unwrap() });
+        let by = Some(Actor {
+            role: Role::Admin,
+            name: NodeName::new("ops").unwrap(),
+        });
         let line = AuditRecord {
             number: 2,
             at_ms: 3,

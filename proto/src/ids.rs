@@ -69,18 +69,26 @@ fn parse_digest(text: &str, codec: u64, wanted: &'static str) -> Result<[u8; 32]
         return Err(ParseIdError::WrongHash);
     }
     if cid.codec() != codec {
-        return Err(ParseIdError::WrongCodec { wanted, found: codec_name(cid.codec()) });
+        return Err(ParseIdError::WrongCodec {
+            wanted,
+            found: codec_name(cid.codec()),
+        });
     }
-    cid.hash().digest().try_into().map_err(|_| ParseIdError::WrongHash)
+    cid.hash()
+        .digest()
+        .try_into()
+        .map_err(|_| ParseIdError::WrongHash)
 }
 
 /// Formats bytes as lower-case hexadecimal.
 pub fn to_hex(bytes: &[u8]) -> String {
     use fmt::Write as _;
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut out, b| {
-        let _ = write!(out, "{b:02x}");
-        out
-    })
+    bytes
+        .iter()
+        .fold(String::with_capacity(bytes.len() * 2), |mut out, b| {
+            let _ = write!(out, "{b:02x}");
+            out
+        })
 }
 
 /// Parses exactly `N` bytes of hexadecimal, the inverse of [`to_hex`]. Returns `None` for any other text.
@@ -326,16 +334,32 @@ mod tests {
     #[test]
     fn text_forms_are_pinned() {
         let chunk = ChunkId::of(b"");
-        assert_eq!(to_hex(&chunk.0), "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262");
-        assert_eq!(chunk.to_string(), "bafkr4ifpcne3t5pzugtkaqcn5i3nzskjtpfslsnnyejlpte2spfoihzsmi");
+        assert_eq!(
+            to_hex(&chunk.0),
+            "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262"
+        );
+        assert_eq!(
+            chunk.to_string(),
+            "bafkr4ifpcne3t5pzugtkaqcn5i3nzskjtpfslsnnyejlpte2spfoihzsmi"
+        );
         assert_eq!(FileId(chunk.0).to_string().parse(), Ok(FileId(chunk.0)));
-        assert_eq!(to_hex(&chunk.0).parse(), Ok(chunk), "hex is accepted on input");
+        assert_eq!(
+            to_hex(&chunk.0).parse(),
+            Ok(chunk),
+            "hex is accepted on input"
+        );
     }
 
     #[test]
     fn a_wrong_kind_of_cid_says_which_kind_it_is() {
         let file = FileId([7; 32]).to_string();
-        assert_eq!(file.parse::<ChunkId>(), Err(ParseIdError::WrongCodec { wanted: "chunk", found: "file" }));
+        assert_eq!(
+            file.parse::<ChunkId>(),
+            Err(ParseIdError::WrongCodec {
+                wanted: "chunk",
+                found: "file"
+            })
+        );
         // An ordinary IPFS CID: sha2-256, codec dag-pb.
         let ipfs = "bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi";
         assert_eq!(ipfs.parse::<FileId>(), Err(ParseIdError::WrongHash));
@@ -353,8 +377,20 @@ mod tests {
 
     #[test]
     fn garbage_is_malformed() {
-        for text in ["", "x", "zz", &"a".repeat(63), &"g".repeat(64), &"b".repeat(1 << 20)] {
-            assert_eq!(text.parse::<FileId>(), Err(ParseIdError::Malformed), "{:.20}", text);
+        for text in [
+            "",
+            "x",
+            "zz",
+            &"a".repeat(63),
+            &"g".repeat(64),
+            &"b".repeat(1 << 20),
+        ] {
+            assert_eq!(
+                text.parse::<FileId>(),
+                Err(ParseIdError::Malformed),
+                "{:.20}",
+                text
+            );
         }
     }
 }

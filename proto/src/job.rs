@@ -232,15 +232,46 @@ mod tests {
     fn eta_is_based_on_running_time() {
         // The first quarter took 1.5 s, so three times that remains.
         assert_eq!(JobView::eta(&job(100), 75, 2000), Some(4500));
-        assert_eq!(JobView::eta(&job(100), 100, 2000), None, "nothing is done yet");
-        assert_eq!(JobView::eta(&Job { running_since_ms: None, ..job(100) }, 75, 2000), None, "paused");
-        assert_eq!(JobView::eta(&job(100), 130, 2000), None, "more than there was");
+        assert_eq!(
+            JobView::eta(&job(100), 100, 2000),
+            None,
+            "nothing is done yet"
+        );
+        assert_eq!(
+            JobView::eta(
+                &Job {
+                    running_since_ms: None,
+                    ..job(100)
+                },
+                75,
+                2000
+            ),
+            None,
+            "paused"
+        );
+        assert_eq!(
+            JobView::eta(&job(100), 130, 2000),
+            None,
+            "more than there was"
+        );
     }
 
     #[test]
     fn progress_in_thousandths() {
-        let view =
-            |left, leaving| JobView { job: job(100), slots_left: left, leaving, stuck: 0, eta_ms: None };
-        assert_eq!((view(100, 0).permille(), view(50, 25).permille(), view(0, 0).permille()), (0, 250, 1000));
+        let view = |left, leaving| JobView {
+            job: job(100),
+            slots_left: left,
+            leaving,
+            stuck: 0,
+            eta_ms: None,
+        };
+        assert_eq!(
+            (
+                view(100, 0).permille(),
+                view(50, 25).permille(),
+                view(0, 0).permille()
+            ),
+            (0, 250, 1000)
+        );
     }
 }

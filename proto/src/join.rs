@@ -59,7 +59,10 @@ impl JoinToken {
 
     /// Returns the addresses of the metadata nodes for authenticated calls, for use in a configuration file.
     pub fn addresses(&self) -> Vec<MetadataAddress> {
-        let address = |m: &JoinAddress| MetadataAddress { name: m.name.clone(), address: m.address.clone() };
+        let address = |m: &JoinAddress| MetadataAddress {
+            name: m.name.clone(),
+            address: m.address.clone(),
+        };
         self.metadata.iter().map(address).collect()
     }
 }
@@ -94,11 +97,15 @@ impl fmt::Display for JoinToken {
 impl FromStr for JoinToken {
     type Err = TokenError;
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        let text = crate::text::trim(text).strip_prefix(PREFIX).ok_or(TokenError::Prefix)?;
+        let text = crate::text::trim(text)
+            .strip_prefix(PREFIX)
+            .ok_or(TokenError::Prefix)?;
         if text.len() > MAX_JOIN_MESSAGE {
             return Err(TokenError::Damaged);
         }
-        let bytes = BASE64URL_NOPAD.decode(text.as_bytes()).map_err(|_| TokenError::Damaged)?;
+        let bytes = BASE64URL_NOPAD
+            .decode(text.as_bytes())
+            .map_err(|_| TokenError::Damaged)?;
         let (bytes, check) = bytes.split_last_chunk::<4>().ok_or(TokenError::Damaged)?;
         if blake3::hash(bytes).as_bytes()[..4] != *check {
             return Err(TokenError::Damaged);
@@ -122,7 +129,12 @@ pub struct JoinRequest {
 
 impl fmt::Debug for JoinRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "JoinRequest({}, {})", TokenId::of(&self.secret), self.name)
+        write!(
+            f,
+            "JoinRequest({}, {})",
+            TokenId::of(&self.secret),
+            self.name
+        )
     }
 }
 
@@ -134,7 +146,10 @@ impl JoinRequest {
     /// Fails if `bytes` is longer than [`MAX_JOIN_MESSAGE`] or is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, codec::CodecError> {
         if bytes.len() > MAX_JOIN_MESSAGE {
-            return Err(codec::CodecError::TooLarge { length: bytes.len(), limit: MAX_JOIN_MESSAGE });
+            return Err(codec::CodecError::TooLarge {
+                length: bytes.len(),
+                limit: MAX_JOIN_MESSAGE,
+            });
         }
         codec::decode(bytes)
     }
@@ -179,13 +194,21 @@ mod tests {
         assert_eq!(format!(" {text}\n").parse(), Ok(token()));
         assert_eq!("hello".parse::<JoinToken>(), Err(TokenError::Prefix));
         for cut in PREFIX.len()..text.len() {
-            assert_eq!(text[..cut].parse::<JoinToken>(), Err(TokenError::Damaged), "cut at {cut}");
+            assert_eq!(
+                text[..cut].parse::<JoinToken>(),
+                Err(TokenError::Damaged),
+                "cut at {cut}"
+            );
         }
         for at in PREFIX.len()..text.len() {
             let mut other = text.clone().into_bytes();
             other[at] = if other[at] == b'A' { b'B' } else { b'A' };
             let other = String::from_utf8(other).unwrap();
-            assert_eq!(other.parse::<JoinToken>(), Err(TokenError::Damaged), "changed at {at}");
+            assert_eq!(
+                other.parse::<JoinToken>(),
+                Err(TokenError::Damaged),
+                "changed at {at}"
+            );
         }
         let golden = "wmall-join-1.AQEBAQEBAQEBAQEBAQEBAQICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMBAAAAAQYAAAAAAAAAZGF0YS02AQAAAAAAAAAKAAAAAAAAAG1ldGFkYXRhLTEAAAAAAAAAAAoAAAFZGwAAAAAAAAAACgAAAVobAlTjQg";
         assert_eq!(text, golden, "golden vector of docs/formats.md");
@@ -193,8 +216,11 @@ mod tests {
 
     #[test]
     fn a_secret_is_not_printed() {
-        let request =
-            JoinRequest { secret: [0x33; 32], name: NodeName::new("data-6").unwrap(), csr: Vec::new() };
+        let request = JoinRequest {
+            secret: [0x33; 32],
+            name: NodeName::new("data-6").unwrap(),
+            csr: Vec::new(),
+        };
         for text in [format!("{:?}", token()), format!("{request:?}")] {
             assert!(!text.contains("3333") && !text.contains("51, 51"), "{text}");
         }

@@ -42,7 +42,9 @@ pub enum LayoutChange {
 }
 
 /// Weight and zone changes that are staged but not yet applied.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct LayoutDraft {
     /// Raft index of the last change to the draft.
     pub version: u64,

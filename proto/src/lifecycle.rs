@@ -83,8 +83,11 @@ pub struct MoveJob {
 impl MoveJob {
     /// Returns the job's progress.
     pub fn view(self, now_ms: u64) -> JobView {
-        let left =
-            if self.job.state == JobState::Done { 0 } else { self.job.slots.saturating_sub(self.moved) };
+        let left = if self.job.state == JobState::Done {
+            0
+        } else {
+            self.job.slots.saturating_sub(self.moved)
+        };
         JobView {
             eta_ms: JobView::eta(&self.job, left, now_ms),
             job: self.job,
@@ -201,9 +204,10 @@ impl Selection {
     /// `OutOfBounds` if no name could start with it.
     pub fn check(&self) -> Result<(), RpcError> {
         match crate::ObjectName::new(self.prefix.as_str()) {
-            Err(why) if !self.prefix.is_empty() => {
-                Err(RpcError::new(ErrorCode::OutOfBounds, format!("invalid prefix: {why}")))
-            }
+            Err(why) if !self.prefix.is_empty() => Err(RpcError::new(
+                ErrorCode::OutOfBounds,
+                format!("invalid prefix: {why}"),
+            )),
             _ => Ok(()),
         }
     }
@@ -212,12 +216,22 @@ impl Selection {
 impl LifecycleRule {
     /// Returns where the rule moves objects, unless it expires them.
     pub fn destination(&self) -> Option<&Destination> {
-        if let Action::Move(to) = &self.action { Some(to) } else { None }
+        if let Action::Move(to) = &self.action {
+            Some(to)
+        } else {
+            None
+        }
     }
 
     /// Returns the age at which the rule acts. Retention postpones an expiry.
     pub fn age_ms(&self, bucket: &BucketRules) -> u64 {
-        self.objects.older_than_ms.max(if self.action == Action::Expire { bucket.retention_ms } else { 0 })
+        self.objects
+            .older_than_ms
+            .max(if self.action == Action::Expire {
+                bucket.retention_ms
+            } else {
+                0
+            })
     }
 
     /// Returns when the rule acts on a candidate, if it applies.
@@ -239,9 +253,16 @@ impl LifecycleRule {
         };
         let applies = !filter.is_disabled
             && candidate.name.starts_with(&self.objects.prefix)
-            && filter.tags.iter().all(|(key, value)| candidate.tags.get(key) == Some(value))
-            && filter.larger_than.is_none_or(|least| candidate.size.is_some_and(|size| size > least))
-            && filter.smaller_than.is_none_or(|most| candidate.size.is_some_and(|size| size < most));
+            && filter
+                .tags
+                .iter()
+                .all(|(key, value)| candidate.tags.get(key) == Some(value))
+            && filter
+                .larger_than
+                .is_none_or(|least| candidate.size.is_some_and(|size| size > least))
+            && filter
+                .smaller_than
+                .is_none_or(|most| candidate.size.is_some_and(|size| size < most));
         let by_age_ms = since_ms
             .saturating_add(self.objects.older_than_ms)
             .max(candidate.written_ms.saturating_add(self.age_ms(bucket)));
@@ -257,16 +278,34 @@ pub fn deciding_rule<'a>(
     candidate: &Candidate<'_>,
     now_ms: u64,
 ) -> Option<&'a LifecycleRule> {
-    let due = rules
-        .iter()
-        .filter_map(|rule| Some((rule, rule.due_ms(bucket, candidate).filter(|at| *at <= now_ms)?)));
-    due.max_by_key(|(rule, at_ms)| (rule.destination().is_none(), *at_ms, rule.objects.prefix.len()))
-        .map(|(rule, _)| rule)
+    let due = rules.iter().filter_map(|rule| {
+        Some((
+            rule,
+            rule.due_ms(bucket, candidate).filter(|at| *at <= now_ms)?,
+        ))
+    });
+    due.max_by_key(|(rule, at_ms)| {
+        (
+            rule.destination().is_none(),
+            *at_ms,
+            rule.objects.prefix.len(),
+        )
+    })
+    .map(|(rule, _)| rule)
 }
 
 /// Returns the first expiry of a candidate.
-pub fn expiry(rules: &[LifecycleRule], bucket: &BucketRules, candidate: &Candidate<'_>) -> Option<Expiry> {
+pub fn expiry(
+    rules: &[LifecycleRule],
+    bucket: &BucketRules,
+    candidate: &Candidate<'_>,
+) -> Option<Expiry> {
     let expiring = rules.iter().filter(|rule| rule.destination().is_none());
-    let (at_ms, id) = expiring.filter_map(|rule| Some((rule.due_ms(bucket, candidate)?, &rule.id))).min()?;
-    (at_ms < crate::versions::KEPT_MS).then(|| Expiry { at_ms, rule: id.clone() })
+    let (at_ms, id) = expiring
+        .filter_map(|rule| Some((rule.due_ms(bucket, candidate)?, &rule.id)))
+        .min()?;
+    (at_ms < crate::versions::KEPT_MS).then(|| Expiry {
+        at_ms,
+        rule: id.clone(),
+    })
 }

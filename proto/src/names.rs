@@ -46,7 +46,11 @@ fn check_label(kind: &'static str, text: &str) -> Result<(), NameError> {
         c.is_ascii_lowercase() || c.is_ascii_digit() || (i > 0 && (c == '-' || c == '.'))
     };
     match text.char_indices().find(|&at| !allowed(at)) {
-        Some((_, found)) => Err(NameError::Character { kind, allowed: LABEL_RULE, found }),
+        Some((_, found)) => Err(NameError::Character {
+            kind,
+            allowed: LABEL_RULE,
+            found,
+        }),
         None => Ok(()),
     }
 }
@@ -54,9 +58,11 @@ fn check_label(kind: &'static str, text: &str) -> Result<(), NameError> {
 fn check_object(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 1024)?;
     match text.chars().find(|c| c.is_control()) {
-        Some(found) => {
-            Err(NameError::Character { kind, allowed: "any characters except control characters", found })
-        }
+        Some(found) => Err(NameError::Character {
+            kind,
+            allowed: "any characters except control characters",
+            found,
+        }),
         None => Ok(()),
     }
 }
@@ -68,8 +74,15 @@ const HOST_RULE: &str =
 
 fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 253)?;
-    let refused = |found| Err(NameError::Character { kind, allowed: HOST_RULE, found });
-    let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_' | '.');
+    let refused = |found| {
+        Err(NameError::Character {
+            kind,
+            allowed: HOST_RULE,
+            found,
+        })
+    };
+    let allowed =
+        |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_' | '.');
     if let Some(found) = text.chars().find(|&c| !allowed(c)) {
         return refused(found);
     }
@@ -81,7 +94,10 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     if parts().any(|part| part.starts_with('-')) {
         return refused('-');
     }
-    match parts().next_back().filter(|last| last.bytes().all(|b| b.is_ascii_digit())) {
+    match parts()
+        .next_back()
+        .filter(|last| last.bytes().all(|b| b.is_ascii_digit()))
+    {
         Some(last) => refused(last.chars().next().unwrap_or('0')),
         None => Ok(()),
     }
@@ -90,7 +106,11 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
 fn check_length(kind: &'static str, text: &str, limit: usize) -> Result<(), NameError> {
     match text.len() {
         0 => Err(NameError::Empty { kind }),
-        length if length > limit => Err(NameError::TooLong { kind, limit, length }),
+        length if length > limit => Err(NameError::TooLong {
+            kind,
+            limit,
+            length,
+        }),
         _ => Ok(()),
     }
 }
@@ -192,13 +212,26 @@ mod tests {
     fn labels_are_strict_and_object_names_are_free_but_for_controls() {
         assert!(NodeName::new("metadata-1").is_ok());
         assert_eq!(PoolName::new(""), Err(NameError::Empty { kind: "pool" }));
-        assert!(matches!(BucketName::new("-a"), Err(NameError::Character { found: '-', .. })));
-        assert!(matches!(BucketName::new("Blocks"), Err(NameError::Character { found: 'B', .. })));
+        assert!(matches!(
+            BucketName::new("-a"),
+            Err(NameError::Character { found: '-', .. })
+        ));
+        assert!(matches!(
+            BucketName::new("Blocks"),
+            Err(NameError::Character { found: 'B', .. })
+        ));
         assert!(ObjectName::new("a/b c/日本.blk").is_ok());
-        assert!(matches!(ObjectName::new("a\nb"), Err(NameError::Character { found: '\n', .. })));
+        assert!(matches!(
+            ObjectName::new("a\nb"),
+            Err(NameError::Character { found: '\n', .. })
+        ));
         assert!(matches!(
             ObjectName::new("x".repeat(10_000)),
-            Err(NameError::TooLong { limit: 1024, length: 10_000, .. })
+            Err(NameError::TooLong {
+                limit: 1024,
+                length: 10_000,
+                ..
+            })
         ));
     }
 

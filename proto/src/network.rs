@@ -42,7 +42,11 @@ impl fmt::Display for Path {
         let round_trip = self.round_trip_us as f64 / 1e3;
         let loss = f64::from(self.loss_ppm) / 1e4;
         let recent = self.recent_round_trip_us as f64 / 1e3;
-        write!(f, "round trip {round_trip:.1} ms (now {recent:.1}), loss {loss:.1}%, MTU {}", self.mtu)
+        write!(
+            f,
+            "round trip {round_trip:.1} ms (now {recent:.1}), loss {loss:.1}%, MTU {}",
+            self.mtu
+        )
     }
 }
 
@@ -91,8 +95,15 @@ pub const CHAIN_NETWORK: NetworkChecks = NetworkChecks {
 impl NetworkStatus {
     /// Groups the nodes into sites, and asks `is_critical` about each. A network with one site has no critical site.
     pub fn new(links: Vec<Link>, is_critical: impl Fn(&BTreeSet<String>) -> bool) -> Self {
-        let mut status = Self { links, critical_sites: Vec::new() };
-        if status.between_sites().iter().any(|link| link.path.is_some()) {
+        let mut status = Self {
+            links,
+            critical_sites: Vec::new(),
+        };
+        if status
+            .between_sites()
+            .iter()
+            .any(|link| link.path.is_some())
+        {
             status.critical_sites = status.sites().into_iter().filter(is_critical).collect();
         }
         status
@@ -102,12 +113,17 @@ impl NetworkStatus {
         let mut sites: Vec<BTreeSet<String>> = Vec::new();
         let mut merge = |nodes: &[&String]| {
             let known = sites.extract_if(.., |site| nodes.iter().any(|node| site.contains(*node)));
-            let site = known.flatten().chain(nodes.iter().copied().cloned()).collect();
+            let site = known
+                .flatten()
+                .chain(nodes.iter().copied().cloned())
+                .collect();
             sites.push(site);
         };
         for Link { from, to, path } in &self.links {
             match path {
-                Some(path) if path.is_between_sites() => [from, to].iter().for_each(|node| merge(&[node])),
+                Some(path) if path.is_between_sites() => {
+                    [from, to].iter().for_each(|node| merge(&[node]))
+                }
                 Some(_) => merge(&[from, to]),
                 None => {}
             }
@@ -121,8 +137,8 @@ impl NetworkStatus {
         let sites = self.sites();
         let mut seen = BTreeSet::new();
         let is_shown = |link: &&Link| {
-            let [from, to] =
-                [&link.from, &link.to].map(|node| sites.iter().position(|site| site.contains(node)));
+            let [from, to] = [&link.from, &link.to]
+                .map(|node| sites.iter().position(|site| site.contains(node)));
             link.path.is_none() || from != to && seen.insert((from, to))
         };
         self.links.iter().filter(is_shown).collect()
@@ -131,25 +147,41 @@ impl NetworkStatus {
     /// Returns how many of `nodes` have no broken link with `node`, which counts itself.
     pub fn linked(&self, node: &str, nodes: &BTreeSet<String>) -> usize {
         let broken = self.broken();
-        nodes.iter().filter(|other| !broken.contains(&pair(node, other))).count()
+        nodes
+            .iter()
+            .filter(|other| !broken.contains(&pair(node, other)))
+            .count()
     }
 
     /// Returns the nodes that each reach `quorum` of the returned nodes, as voters that all exchange messages must.
     pub fn core(&self, mut nodes: BTreeSet<String>, quorum: usize) -> BTreeSet<String> {
-        while let Some(cut_off) = nodes.iter().find(|node| self.linked(node, &nodes) < quorum).cloned() {
+        while let Some(cut_off) = nodes
+            .iter()
+            .find(|node| self.linked(node, &nodes) < quorum)
+            .cloned()
+        {
             nodes.remove(&cut_off);
         }
         nodes
     }
 
     fn broken(&self) -> BTreeSet<(&str, &str)> {
-        self.links.iter().filter(|link| link.path.is_none()).map(|link| pair(&link.from, &link.to)).collect()
+        self.links
+            .iter()
+            .filter(|link| link.path.is_none())
+            .map(|link| pair(&link.from, &link.to))
+            .collect()
     }
 
     /// Names the broken links, if there are any.
     pub fn describe_broken(&self) -> Option<String> {
         let broken = self.broken();
-        let mut named = Vec::from_iter(broken.iter().take(MAX_NAMED).map(|(a, b)| format!("{a} and {b}")));
+        let mut named = Vec::from_iter(
+            broken
+                .iter()
+                .take(MAX_NAMED)
+                .map(|(a, b)| format!("{a} and {b}")),
+        );
         if broken.len() > MAX_NAMED {
             named.push(format!("{} more pairs", broken.len() - MAX_NAMED));
         }
@@ -158,15 +190,27 @@ impl NetworkStatus {
 
     /// Returns a finding for each check that fails.
     pub fn findings(&self, checks: &NetworkChecks) -> Vec<Finding> {
-        let sites = self.critical_sites.iter().map(|site| Vec::from_iter(site.iter().cloned()).join(", "));
+        let sites = self
+            .critical_sites
+            .iter()
+            .map(|site| Vec::from_iter(site.iter().cloned()).join(", "));
         let critical = Some(Vec::from_iter(sites).join(", or that of "))
             .filter(|sites| !sites.is_empty())
             .map(|sites| format!("losing the site of {sites} would stop {}", checks.service));
         let routing = "these nodes are running; check the routes and firewalls between them, for UDP in both directions";
-        let failures = [(self.describe_broken(), routing), (critical, checks.placement)];
+        let failures = [
+            (self.describe_broken(), routing),
+            (critical, checks.placement),
+        ];
         std::iter::zip(checks.codes, failures)
             .filter_map(|(code, (what, advice))| {
-                Some(Finding { code, severity: Severity::Warning, what: what?, advice, muted: false })
+                Some(Finding {
+                    code,
+                    severity: Severity::Warning,
+                    what: what?,
+                    advice,
+                    muted: false,
+                })
             })
             .collect()
     }
@@ -182,7 +226,9 @@ mod tests {
 
     /// Links all nodes. The first letter of a name is its site.
     fn mesh(nodes: &str, broken: &[(&str, &str)]) -> NetworkStatus {
-        let pairs = nodes.split(' ').flat_map(|from| nodes.split(' ').map(move |to| (from, to)));
+        let pairs = nodes
+            .split(' ')
+            .flat_map(|from| nodes.split(' ').map(move |to| (from, to)));
         let links = pairs.filter(|(from, to)| from != to).map(|(from, to)| {
             let round_trip_us = if from[..1] == to[..1] { 200 } else { 60_000 };
             let path = (!broken.contains(&(from, to))).then_some(Path {
@@ -191,7 +237,11 @@ mod tests {
                 loss_ppm: 0,
                 mtu: 1500,
             });
-            Link { from: from.into(), to: to.into(), path }
+            Link {
+                from: from.into(),
+                to: to.into(),
+                path,
+            }
         });
         NetworkStatus::new(links.collect(), |site| site.len() > 1)
     }
@@ -215,7 +265,10 @@ mod tests {
     #[test]
     fn a_link_that_is_broken_in_one_direction_shrinks_the_core() {
         let network = mesh("a b c d", &[("b", "a")]);
-        assert_eq!(network.findings(&CHAIN_NETWORK)[0].what, "no connection between a and b");
+        assert_eq!(
+            network.findings(&CHAIN_NETWORK)[0].what,
+            "no connection between a and b"
+        );
         assert_eq!(network.core(set("a b c d"), 3), set("a b c d"));
         assert_eq!(network.core(set("b c d"), 3), set("b c d"));
         assert_eq!(network.core(set("a b c"), 3), set(""));

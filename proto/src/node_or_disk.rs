@@ -36,7 +36,10 @@ impl FromStr for NodeOrDisk {
     type Err = NameError;
     fn from_str(text: &str) -> Result<Self, NameError> {
         match text.split_once('/') {
-            Some((node, disk)) => Ok(Self { node: NodeName::new(node)?, disk: Some(NodeName::new(disk)?) }),
+            Some((node, disk)) => Ok(Self {
+                node: NodeName::new(node)?,
+                disk: Some(NodeName::new(disk)?),
+            }),
             None => Ok(Self::node(NodeName::new(text)?)),
         }
     }

@@ -90,13 +90,22 @@ impl PgRow {
     /// Creates a replica set at version 1, with all slots clean.
     pub fn new(slots: Vec<DiskId>) -> Self {
         let (dirty_at, sources) = (vec![None; slots.len()], vec![Vec::new(); slots.len()]);
-        Self { version: 1, slots, dirty_at, sources }
+        Self {
+            version: 1,
+            slots,
+            dirty_at,
+            sources,
+        }
     }
 
     /// Returns every disk that may hold pieces of this group, with its slot: the assigned disks first, then
     /// the sources of moving slots.
     pub fn holders(&self) -> impl Iterator<Item = (u8, DiskId)> + '_ {
-        let slots = self.slots.iter().enumerate().map(|(i, &disk)| (i as u8, disk));
+        let slots = self
+            .slots
+            .iter()
+            .enumerate()
+            .map(|(i, &disk)| (i as u8, disk));
         let sources = self.sources.iter().enumerate();
         slots.chain(sources.flat_map(|(i, sources)| sources.iter().map(move |s| (i as u8, s.disk))))
     }
@@ -108,7 +117,10 @@ impl PgRow {
 
     /// Returns the slot for which the disk is a source, if any.
     pub fn source_slot_of(&self, disk: DiskId) -> Option<u8> {
-        self.sources.iter().position(|s| s.iter().any(|s| s.disk == disk)).map(|i| i as u8)
+        self.sources
+            .iter()
+            .position(|s| s.iter().any(|s| s.disk == disk))
+            .map(|i| i as u8)
     }
 
     /// Returns the source whose pieces count while `slot` is moving, if there is one.
@@ -128,7 +140,8 @@ impl PgRow {
 
     /// Returns the slot assigned to the disk, unless that slot is dirty.
     pub fn clean_slot_of(&self, disk: DiskId) -> Option<u8> {
-        self.slot_of(disk).filter(|slot| self.dirty_at[usize::from(*slot)].is_none())
+        self.slot_of(disk)
+            .filter(|slot| self.dirty_at[usize::from(*slot)].is_none())
     }
 }
 

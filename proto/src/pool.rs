@@ -56,7 +56,9 @@ impl Bucket {
     /// Returns the bytes that count towards the quota: objects, noncurrent versions and parts of unfinished
     /// uploads.
     pub fn all_bytes(&self) -> u64 {
-        self.bytes.saturating_add(self.trash_bytes).saturating_add(self.staged_bytes)
+        self.bytes
+            .saturating_add(self.trash_bytes)
+            .saturating_add(self.staged_bytes)
     }
 }
 
@@ -83,7 +85,12 @@ pub struct BucketRules {
 
 impl Default for BucketRules {
     fn default() -> Self {
-        Self { retention_ms: 0, undelete_ms: DEFAULT_UNDELETE_MS, max_objects: None, max_bytes: None }
+        Self {
+            retention_ms: 0,
+            undelete_ms: DEFAULT_UNDELETE_MS,
+            max_objects: None,
+            max_bytes: None,
+        }
     }
 }
 

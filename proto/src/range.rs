@@ -51,7 +51,8 @@ impl Range {
 }
 
 fn head(id: &ChunkId) -> u64 {
-    id.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    id.0.first_chunk()
+        .map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
 fn with_head(head: u64, rest: u8) -> [u8; 32] {
@@ -77,7 +78,10 @@ impl RangeSum {
         hasher.update(b"wmall.range.v1");
         hasher.update(&chunk.0);
         let hash = hasher.finalize();
-        let part = hash.as_bytes().first_chunk::<16>().map_or(0, |bytes| u128::from_le_bytes(*bytes));
+        let part = hash
+            .as_bytes()
+            .first_chunk::<16>()
+            .map_or(0, |bytes| u128::from_le_bytes(*bytes));
         self.count += 1;
         self.sum = self.sum.wrapping_add(part);
     }
@@ -118,7 +122,13 @@ mod tests {
     fn a_fingerprint_is_pinned() {
         let mut sum = RangeSum::default();
         sum.add(&ChunkId([7; 32]));
-        assert_eq!(sum, RangeSum { count: 1, sum: 93_744_635_977_919_074_559_466_529_500_130_001_880 });
+        assert_eq!(
+            sum,
+            RangeSum {
+                count: 1,
+                sum: 93_744_635_977_919_074_559_466_529_500_130_001_880
+            }
+        );
     }
 
     proptest! {

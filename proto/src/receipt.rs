@@ -79,22 +79,38 @@ impl Receipt {
     }
 
     fn signer(&self, cluster: &ClusterId) -> Signer {
-        Signer { cluster: *cluster, disk: self.disk, incarnation: self.incarnation }
+        Signer {
+            cluster: *cluster,
+            disk: self.disk,
+            incarnation: self.incarnation,
+        }
     }
 
     /// Signs this receipt alone with the disk's key.
     pub fn sign(self, cluster: &ClusterId, key: &SigningKey) -> SignedReceipt {
         let signature = self.signer(cluster).sign_one(&self.leaf_bytes(), key);
-        SignedReceipt { receipt: self, signature }
+        SignedReceipt {
+            receipt: self,
+            signature,
+        }
     }
 }
 
 /// Signs up to [`MAX_BATCH`] receipts with one signature. All must be from the same disk and incarnation.
-pub fn sign_together(receipts: &[Receipt], cluster: &ClusterId, key: &SigningKey) -> Vec<SignedReceipt> {
-    let Some(first) = receipts.first() else { return Vec::new() };
+pub fn sign_together(
+    receipts: &[Receipt],
+    cluster: &ClusterId,
+    key: &SigningKey,
+) -> Vec<SignedReceipt> {
+    let Some(first) = receipts.first() else {
+        return Vec::new();
+    };
     let leaves: Vec<Vec<u8>> = receipts.iter().map(Receipt::leaf_bytes).collect();
     let signatures = first.signer(cluster).sign(&leaves, key);
-    let signed = |(receipt, signature): (&Receipt, _)| SignedReceipt { receipt: *receipt, signature };
+    let signed = |(receipt, signature): (&Receipt, _)| SignedReceipt {
+        receipt: *receipt,
+        signature,
+    };
     receipts.iter().zip(signatures).map(signed).collect()
 }
 
@@ -105,19 +121,34 @@ impl SignedReceipt {
     ///
     /// Fails with [`BadReceipt`] if the signature does not match.
     pub fn verify(&self, cluster: &ClusterId, key: &VerificationKey) -> Result<(), BadReceipt> {
-        if self.signed_root(cluster).verify(key) { Ok(()) } else { Err(BadReceipt) }
+        if self.signed_root(cluster).verify(key) {
+            Ok(())
+        } else {
+            Err(BadReceipt)
+        }
     }
 
     /// Returns the batch's root and signature. These are equal for all receipts of a batch, so a verifier can
     /// cache the result.
     pub fn signed_root(&self, cluster: &ClusterId) -> SignedRoot {
-        self.signature.signed_root(&self.receipt.signer(cluster), &self.receipt.leaf_bytes())
+        self.signature
+            .signed_root(&self.receipt.signer(cluster), &self.receipt.leaf_bytes())
     }
 
     /// Converts the receipt to the compact form that a commit carries.
     pub fn into_proof(self) -> ReceiptProof {
-        let Receipt { disk, incarnation, slot, .. } = self.receipt;
-        ReceiptProof { disk, incarnation, slot, signature: self.signature }
+        let Receipt {
+            disk,
+            incarnation,
+            slot,
+            ..
+        } = self.receipt;
+        ReceiptProof {
+            disk,
+            incarnation,
+            slot,
+            signature: self.signature,
+        }
     }
 }
 
@@ -155,8 +186,14 @@ mod tests {
         assert_eq!(hash(&receipt.leaf_bytes()), LEAF);
         let batch: Vec<Receipt> = (0..5).map(|slot| Receipt { slot, ..receipt }).collect();
         let signed = sign_together(&batch, &cluster, &key());
-        assert_eq!(crate::ids::to_hex(&signed[0].signature.signature), SIGNATURE);
-        let bytes: Vec<u8> = signed.iter().flat_map(|s| codec::encode(&s.signature)).collect();
+        assert_eq!(
+            crate::ids::to_hex(&signed[0].signature.signature),
+            SIGNATURE
+        );
+        let bytes: Vec<u8> = signed
+            .iter()
+            .flat_map(|s| codec::encode(&s.signature))
+            .collect();
         assert_eq!(hash(&bytes), SIGNATURES);
     }
 
@@ -181,7 +218,9 @@ mod tests {
             |r| r.length += 1,
         ];
         for count in 1..=MAX_BATCH {
-            let batch: Vec<Receipt> = (0..count as u32).map(|length| Receipt { length, ..receipt }).collect();
+            let batch: Vec<Receipt> = (0..count as u32)
+                .map(|length| Receipt { length, ..receipt })
+                .collect();
             let signed = sign_together(&batch, &cluster, &key());
             for (one, receipt) in signed.iter().zip(&batch) {
                 assert_eq!(
@@ -198,7 +237,10 @@ mod tests {
                 }
             }
         }
-        assert_eq!(receipt.sign(&cluster, &key()), sign_together(&[receipt], &cluster, &key())[0]);
+        assert_eq!(
+            receipt.sign(&cluster, &key()),
+            sign_together(&[receipt], &cluster, &key())[0]
+        );
     }
 
     #[test]
@@ -214,10 +256,18 @@ mod tests {
                     Some(sibling) => sibling.is_left = !sibling.is_left,
                     none => *none = signed[0].signature.path[0],
                 }
-                assert_eq!(forged.verify(&cluster, &public), Err(BadReceipt), "{number}, {depth}");
+                assert_eq!(
+                    forged.verify(&cluster, &public),
+                    Err(BadReceipt),
+                    "{number}, {depth}"
+                );
                 if one.signature.path[depth].is_some() {
                     forged.signature.path[depth] = None;
-                    assert_eq!(forged.verify(&cluster, &public), Err(BadReceipt), "{number}, {depth}");
+                    assert_eq!(
+                        forged.verify(&cluster, &public),
+                        Err(BadReceipt),
+                        "{number}, {depth}"
+                    );
                 }
             }
             let mut of_another = one.clone();
@@ -235,10 +285,19 @@ mod tests {
         let own = sign_together(&batch, &cluster, &key());
         // The key is the same, as it would be if a disk's identity were copied.
         for other in [
-            Receipt { disk: DiskId(4), ..batch[0] },
-            Receipt { incarnation: Incarnation([2; 16]), ..batch[0] },
+            Receipt {
+                disk: DiskId(4),
+                ..batch[0]
+            },
+            Receipt {
+                incarnation: Incarnation([2; 16]),
+                ..batch[0]
+            },
         ] {
-            let forged = SignedReceipt { receipt: other, signature: own[0].signature };
+            let forged = SignedReceipt {
+                receipt: other,
+                signature: own[0].signature,
+            };
             assert_eq!(forged.verify(&cluster, &public), Err(BadReceipt));
         }
     }
@@ -248,13 +307,24 @@ mod tests {
     fn the_largest_commit_fits_in_a_message() {
         let (cluster, receipt) = sample();
         let alone = receipt.sign(&cluster, &key()).into_proof();
-        let together = sign_together(&[receipt; MAX_BATCH], &cluster, &key())[0].clone().into_proof();
+        let together = sign_together(&[receipt; MAX_BATCH], &cluster, &key())[0]
+            .clone()
+            .into_proof();
         for (width, digests, proof) in [(MAX_WIDTH, MAX_WIDTH, alone), (MAX_COPIES, 0, together)] {
             let receipts = vec![proof; usize::from(width)];
             let digests = vec![[1; 32]; usize::from(digests)];
-            let chunk = ChunkCommit { id: receipt.chunk, length: 1, row_version: 1, digests, receipts };
+            let chunk = ChunkCommit {
+                id: receipt.chunk,
+                length: 1,
+                row_version: 1,
+                digests,
+                receipts,
+            };
             let bytes = codec::encode(&chunk).len() * MAX_PIECES_PER_COMMIT;
-            assert!(bytes + 4096 < codec::MAX_MESSAGE, "{bytes} bytes with {width} pieces");
+            assert!(
+                bytes + 4096 < codec::MAX_MESSAGE,
+                "{bytes} bytes with {width} pieces"
+            );
         }
     }
 }

@@ -16,10 +16,22 @@ use crate::{ErrorCode, RpcError};
 /// Each feature level with a description of what it enables. Add new levels here.
 pub const LEVELS: &[(u32, &str)] = &[
     (1, "all features that predate feature levels"),
-    (2, "the `viewer` role: read-only operators who can see the cluster but not its files or users"),
-    (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
-    (4, "batches, which store and read many small files in one call"),
-    (5, "gateways: access keys, public buckets, object attributes and multipart uploads"),
+    (
+        2,
+        "the `viewer` role: read-only operators who can see the cluster but not its files or users",
+    ),
+    (
+        3,
+        "importing objects with their original times (`wmall migrate`), and purging removed objects",
+    ),
+    (
+        4,
+        "batches, which store and read many small files in one call",
+    ),
+    (
+        5,
+        "gateways: access keys, public buckets, object attributes and multipart uploads",
+    ),
     (6, "read grants, which `wmall user grants on` then enforces"),
     (
         7,
@@ -83,15 +95,20 @@ impl Release {
     /// Returns the release of this process.
     pub fn own() -> Self {
         let version = env!("CARGO_PKG_VERSION").to_string();
-        Self { version, oldest_level: OLDEST, newest_level: newest() }
+        Self {
+            version,
+            oldest_level: OLDEST,
+            newest_level: newest(),
+        }
     }
 
     /// Returns an explanation if `level` is too new for this release, or `None` otherwise. `what` names the
     /// process in the message.
     pub fn lacks(&self, what: &dyn fmt::Display, level: u32) -> Option<String> {
         let known = self.newest_level;
-        let reason =
-            || format!("{what} runs release {self}, which supports feature levels only up to {known}");
+        let reason = || {
+            format!("{what} runs release {self}, which supports feature levels only up to {known}")
+        };
         (known < level).then(reason)
     }
 
@@ -105,7 +122,11 @@ impl Release {
         if (self.oldest_level..=self.newest_level).contains(&level) {
             return Ok(());
         }
-        let Self { version, oldest_level, newest_level } = self;
+        let Self {
+            version,
+            oldest_level,
+            newest_level,
+        } = self;
         let reason = format!(
             "{what} runs release {version}, which supports feature levels {oldest_level} to \
              {newest_level}; the cluster is at level {level}"
@@ -156,12 +177,27 @@ mod tests {
 
     #[test]
     fn levels_follow_each_other_and_a_release_runs_at_those_that_it_knows() {
-        assert!(LEVELS.iter().zip(1..).all(|((level, _), number)| *level == number));
-        let release = Release { version: "0.3.0".into(), oldest_level: 2, newest_level: 4 };
-        let judge = |level| release.check(&"data-1", level).map_err(|error| (error.code, error.hint));
+        assert!(
+            LEVELS
+                .iter()
+                .zip(1..)
+                .all(|((level, _), number)| *level == number)
+        );
+        let release = Release {
+            version: "0.3.0".into(),
+            oldest_level: 2,
+            newest_level: 4,
+        };
+        let judge = |level| {
+            release
+                .check(&"data-1", level)
+                .map_err(|error| (error.code, error.hint))
+        };
         assert_eq!((judge(2), judge(4)), (Ok(()), Ok(())));
         assert!(
-            judge(5).is_err_and(|(code, hint)| code == ErrorCode::OtherRelease && hint.contains("later"))
+            judge(5).is_err_and(
+                |(code, hint)| code == ErrorCode::OtherRelease && hint.contains("later")
+            )
         );
         assert!(judge(1).is_err_and(|(_, hint)| hint.contains("earlier")));
     }

@@ -58,10 +58,16 @@ impl Scheme {
         let fine = match self {
             Self::Replicated { copies } => (1..=MAX_COPIES).contains(&copies),
             Self::ReedSolomon { data, parity } => {
-                data >= 1 && parity >= 1 && u16::from(data) + u16::from(parity) <= u16::from(MAX_WIDTH)
+                data >= 1
+                    && parity >= 1
+                    && u16::from(data) + u16::from(parity) <= u16::from(MAX_WIDTH)
             }
         };
-        if fine { Ok(self) } else { Err(SchemeError::OutOfBounds(self)) }
+        if fine {
+            Ok(self)
+        } else {
+            Err(SchemeError::OutOfBounds(self))
+        }
     }
 
     /// Returns the number of pieces per chunk.
@@ -120,7 +126,9 @@ impl Scheme {
     pub fn stored_bytes(self, length: u64) -> u64 {
         match self {
             Self::Replicated { copies } => length * u64::from(copies),
-            Self::ReedSolomon { data, .. } => length.div_ceil(u64::from(data)) * self.width() as u64,
+            Self::ReedSolomon { data, .. } => {
+                length.div_ceil(u64::from(data)) * self.width() as u64
+            }
         }
     }
 }
@@ -141,10 +149,15 @@ impl FromStr for Scheme {
         let number = |t: &str| t.parse::<u8>().map_err(|_| malformed());
         let scheme = if let Some(rest) = text.strip_prefix("rs:") {
             let (data, parity) = rest.split_once('+').ok_or_else(malformed)?;
-            Self::ReedSolomon { data: number(data)?, parity: number(parity)? }
+            Self::ReedSolomon {
+                data: number(data)?,
+                parity: number(parity)?,
+            }
         } else {
             let copies = text.strip_suffix('x').ok_or_else(malformed)?;
-            Self::Replicated { copies: number(copies)? }
+            Self::Replicated {
+                copies: number(copies)?,
+            }
         };
         scheme.validate()
     }
@@ -163,7 +176,9 @@ text_schema!(
 
 impl<'de> Deserialize<'de> for Scheme {
     fn deserialize<D: serde::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        String::deserialize(d)?.parse().map_err(serde::de::Error::custom)
+        String::deserialize(d)?
+            .parse()
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -173,14 +188,31 @@ mod tests {
 
     #[test]
     fn text_round_trips_and_numbers_are_checked() {
-        for (text, needed, width, quorum) in
-            [("1x", 1, 1, 1), ("3x", 1, 3, 2), ("rs:4+2", 4, 6, 5), ("rs:1+1", 1, 2, 2)]
-        {
+        for (text, needed, width, quorum) in [
+            ("1x", 1, 1, 1),
+            ("3x", 1, 3, 2),
+            ("rs:4+2", 4, 6, 5),
+            ("rs:1+1", 1, 2, 2),
+        ] {
             let scheme: Scheme = text.parse().unwrap();
-            assert_eq!((scheme.needed(), scheme.width(), scheme.quorum()), (needed, width, quorum));
+            assert_eq!(
+                (scheme.needed(), scheme.width(), scheme.quorum()),
+                (needed, width, quorum)
+            );
             assert_eq!(scheme.to_string(), text);
         }
-        for text in ["", "x", "0x", "17x", "rs:10+7", "rs:4", "rs:0+2", "rs:4+0", "rs:200+200", "3"] {
+        for text in [
+            "",
+            "x",
+            "0x",
+            "17x",
+            "rs:10+7",
+            "rs:4",
+            "rs:0+2",
+            "rs:4+0",
+            "rs:200+200",
+            "3",
+        ] {
             assert!(text.parse::<Scheme>().is_err(), "{text}");
         }
     }

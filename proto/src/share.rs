@@ -59,12 +59,21 @@ impl Bounds {
     ///
     /// Fails with [`Refusal::Own`] if the principal would exceed its limit, and with [`Refusal::All`] if too
     /// little capacity is left.
-    pub fn admit(&self, standing: Standing, privileged: bool, amount: u64) -> Result<ShareKind, Refusal> {
+    pub fn admit(
+        &self,
+        standing: Standing,
+        privileged: bool,
+        amount: u64,
+    ) -> Result<ShareKind, Refusal> {
         let own = standing.own.saturating_add(amount);
         if own > self.most {
             return Err(Refusal::Own);
         }
-        let open = if own <= self.first { self.room } else { self.room.saturating_sub(self.kept) };
+        let open = if own <= self.first {
+            self.room
+        } else {
+            self.room.saturating_sub(self.kept)
+        };
         if standing.room.saturating_add(amount) <= open {
             return Ok(ShareKind::Room);
         }
@@ -104,18 +113,29 @@ pub struct Ledger<K> {
 impl<K: Ord + Clone> Ledger<K> {
     /// Creates an empty ledger with these limits.
     pub fn new(bounds: Bounds) -> Self {
-        Self { bounds, all: Taken::default(), holders: BTreeMap::new() }
+        Self {
+            bounds,
+            all: Taken::default(),
+            holders: BTreeMap::new(),
+        }
     }
 
     /// Returns the current usage of `who` and of all principals.
     pub fn standing(&self, who: &K) -> Standing {
         let own = self.holders.get(who).copied().unwrap_or(0);
-        Standing { own, room: self.all.room, reserve: self.all.reserve }
+        Standing {
+            own,
+            room: self.all.room,
+            reserve: self.all.reserve,
+        }
     }
 
     /// Returns the total usage and the total capacity, both including the reserve.
     pub fn filled(&self) -> (u64, u64) {
-        (self.all.total(), self.bounds.room.saturating_add(self.bounds.reserve))
+        (
+            self.all.total(),
+            self.bounds.room.saturating_add(self.bounds.reserve),
+        )
     }
 
     /// Allocates `amount` to a principal.
@@ -125,8 +145,14 @@ impl<K: Ord + Clone> Ledger<K> {
     /// Fails, and allocates nothing, if [`Bounds::admit`] rejects the request.
     pub fn take(&mut self, who: &K, privileged: bool, amount: u64) -> Result<Taken, Refusal> {
         let taken = match self.bounds.admit(self.standing(who), privileged, amount)? {
-            ShareKind::Room => Taken { room: amount, reserve: 0 },
-            ShareKind::Reserve => Taken { room: 0, reserve: amount },
+            ShareKind::Room => Taken {
+                room: amount,
+                reserve: 0,
+            },
+            ShareKind::Reserve => Taken {
+                room: 0,
+                reserve: amount,
+            },
         };
         self.record(who, taken);
         Ok(taken)
@@ -135,7 +161,10 @@ impl<K: Ord + Clone> Ledger<K> {
     /// Allocates `amount` from the shared capacity regardless of the limits. Use it for work that must finish
     /// before others can proceed.
     pub fn force(&mut self, who: &K, amount: u64) -> Taken {
-        let taken = Taken { room: amount, reserve: 0 };
+        let taken = Taken {
+            room: amount,
+            reserve: 0,
+        };
         self.record(who, taken);
         taken
     }
@@ -166,9 +195,21 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const BOUNDS: Bounds = Bounds { room: 100, most: 60, kept: 30, first: 10, reserve: 20 };
+    const BOUNDS: Bounds = Bounds {
+        room: 100,
+        most: 60,
+        kept: 30,
+        first: 10,
+        reserve: 20,
+    };
 
-    fn admit(own: u64, room: u64, reserve: u64, privileged: bool, amount: u64) -> Result<ShareKind, Refusal> {
+    fn admit(
+        own: u64,
+        room: u64,
+        reserve: u64,
+        privileged: bool,
+        amount: u64,
+    ) -> Result<ShareKind, Refusal> {
         BOUNDS.admit(Standing { own, room, reserve }, privileged, amount)
     }
 
@@ -176,13 +217,25 @@ mod tests {
     fn admission_by_exact_numbers() {
         assert_eq!(admit(0, 0, 0, false, 60), Ok(ShareKind::Room));
         assert_eq!(admit(0, 0, 0, false, 61), Err(Refusal::Own));
-        assert_eq!(admit(50, 70, 0, false, 10), Err(Refusal::All), "what is kept is for those who begin");
+        assert_eq!(
+            admit(50, 70, 0, false, 10),
+            Err(Refusal::All),
+            "what is kept is for those who begin"
+        );
         assert_eq!(admit(50, 60, 0, false, 10), Ok(ShareKind::Room));
-        assert_eq!(admit(0, 70, 0, false, 10), Ok(ShareKind::Room), "the first ten are free");
+        assert_eq!(
+            admit(0, 70, 0, false, 10),
+            Ok(ShareKind::Room),
+            "the first ten are free"
+        );
         assert_eq!(admit(0, 70, 0, false, 11), Err(Refusal::All));
         assert_eq!(admit(5, 96, 0, false, 5), Err(Refusal::All));
         assert_eq!(admit(5, 96, 0, true, 5), Ok(ShareKind::Reserve));
-        assert_eq!(admit(5, 95, 0, true, 5), Ok(ShareKind::Room), "the reserve comes last");
+        assert_eq!(
+            admit(5, 95, 0, true, 5),
+            Ok(ShareKind::Room),
+            "the reserve comes last"
+        );
         assert_eq!(admit(0, 100, 16, true, 5), Err(Refusal::All));
         assert_eq!(admit(58, 0, 0, true, 5), Err(Refusal::Own), "for everybody");
         assert_eq!(admit(u64::MAX, 0, 0, true, u64::MAX), Err(Refusal::Own));

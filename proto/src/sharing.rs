@@ -16,7 +16,9 @@ pub const MAX_RIGHTS: usize = 256;
 pub const MAX_SETTING_BYTES: usize = 64 << 10;
 
 /// What a right allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Permission {
     /// Download current objects.
@@ -91,15 +93,29 @@ impl Right {
     /// Returns whether the right allows an operation on a name, or a listing of a prefix.
     pub fn allows(&self, permission: Permission, name: &str) -> bool {
         self.permissions.contains(&permission)
-            && if self.is_exact { name == self.prefix } else { name.starts_with(&self.prefix) }
+            && if self.is_exact {
+                name == self.prefix
+            } else {
+                name.starts_with(&self.prefix)
+            }
     }
 }
 
 impl std::fmt::Display for Right {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let who = self.user.as_ref().map_or("--anyone".into(), |user| format!("--user {user}"));
-        write!(f, "{who} --prefix {:?}{}", self.prefix, if self.is_exact { " --exact" } else { "" })?;
-        self.permissions.iter().try_for_each(|permission| write!(f, " {}", permission.as_str()))
+        let who = self
+            .user
+            .as_ref()
+            .map_or("--anyone".into(), |user| format!("--user {user}"));
+        write!(
+            f,
+            "{who} --prefix {:?}{}",
+            self.prefix,
+            if self.is_exact { " --exact" } else { "" }
+        )?;
+        self.permissions
+            .iter()
+            .try_for_each(|permission| write!(f, " {}", permission.as_str()))
     }
 }
 

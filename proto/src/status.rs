@@ -37,7 +37,9 @@ impl NodeState {
 }
 
 /// State of a process's certificate, socket buffers and settings, as the process reports it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct ProcessFacts {
     /// Milliseconds until the certificate expires.
     pub certificate_ms: u64,
@@ -140,7 +142,9 @@ pub struct Mute {
 }
 
 /// Progress of moving placement group slots between disks.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct RepairStatus {
     /// Number of slots that are being copied to another disk.
     pub moving: u64,
@@ -231,7 +235,9 @@ pub struct BackupStatus {
 }
 
 /// Whether the cluster accepts new chunks, as far as is known without a test write.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct WriteStatus {
     /// Pools in which some placement groups have too few writable disks for a write quorum.
     pub refusing: Vec<RefusingPool>,
@@ -244,7 +250,9 @@ pub struct WriteStatus {
 }
 
 /// Effect of stopping some data nodes, in addition to those that are already unresponsive or in maintenance.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct StopView {
     /// Current number of chunks per redundancy grade.
     pub now: GradeCounts,
@@ -310,7 +318,9 @@ pub struct CloneStatus {
 }
 
 /// Status of the whole cluster.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct ClusterStatus {
     /// Id of the cluster.
     pub cluster: String,

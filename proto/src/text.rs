@@ -22,12 +22,18 @@ pub fn trim(text: &str) -> &str {
 /// Like [`trim`], and also removes a `0x` prefix.
 pub fn hex_digits(text: &str) -> &str {
     let text = trim(text);
-    text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text)
+    text.strip_prefix("0x")
+        .or_else(|| text.strip_prefix("0X"))
+        .unwrap_or(text)
 }
 
 /// Trims a text and each of its lines, and ends every line with a line feed.
 pub fn trim_lines(text: &str) -> String {
-    text.trim().lines().flat_map(|line| line.split('\r')).flat_map(|line| [line.trim(), "\n"]).collect()
+    text.trim()
+        .lines()
+        .flat_map(|line| line.split('\r'))
+        .flat_map(|line| [line.trim(), "\n"])
+        .collect()
 }
 
 #[cfg(test)]
@@ -37,8 +43,12 @@ mod tests {
 
     #[test]
     fn every_encoding_with_a_mark_decodes_alike() {
-        for bytes in [&b"k\xc3\xa9"[..], b"\xef\xbb\xbfk\xc3\xa9", b"\xff\xfek\0\xe9\0", b"\xfe\xff\0k\0\xe9"]
-        {
+        for bytes in [
+            &b"k\xc3\xa9"[..],
+            b"\xef\xbb\xbfk\xc3\xa9",
+            b"\xff\xfek\0\xe9\0",
+            b"\xfe\xff\0k\0\xe9",
+        ] {
             assert_eq!(decode(bytes).as_deref(), Some("k\u{e9}"), "{bytes:?}");
         }
         assert_eq!((decode(b"\xff\xfek"), decode(b"k\xe9")), (None, None));
@@ -50,7 +60,14 @@ mod tests {
         for text in [format!("0x{}", "AB".repeat(32)), format!(" {id}\r\n")] {
             assert_eq!(text.parse(), Ok(id), "{text}");
         }
-        assert_eq!(format!("0X{}", "01".repeat(16)).parse(), Ok(Incarnation([1; 16])));
-        assert!(format!("0x0x{}", "ab".repeat(32)).parse::<FileId>().is_err());
+        assert_eq!(
+            format!("0X{}", "01".repeat(16)).parse(),
+            Ok(Incarnation([1; 16]))
+        );
+        assert!(
+            format!("0x0x{}", "ab".repeat(32))
+                .parse::<FileId>()
+                .is_err()
+        );
     }
 }

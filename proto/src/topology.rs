@@ -154,7 +154,10 @@ impl EncodedMap {
 }
 
 impl Encode for EncodedMap {
-    fn encode<E: bincode::enc::Encoder>(&self, encoder: &mut E) -> Result<(), bincode::error::EncodeError> {
+    fn encode<E: bincode::enc::Encoder>(
+        &self,
+        encoder: &mut E,
+    ) -> Result<(), bincode::error::EncodeError> {
         use bincode::enc::write::Writer;
         (self.0.len() as u64).encode(encoder)?;
         encoder.writer().write(&self.0)
@@ -206,7 +209,11 @@ impl Topology {
     /// Applies a delta. Returns false and leaves the map unchanged if the delta is for another version or
     /// refers to unknown placement groups.
     pub fn change(&mut self, changes: TopologyDelta) -> bool {
-        let has = |(pool, pg): &PgKey| self.pools.get(pool).is_some_and(|t| t.rows.len() > pg.0 as usize);
+        let has = |(pool, pg): &PgKey| {
+            self.pools
+                .get(pool)
+                .is_some_and(|t| t.rows.len() > pg.0 as usize)
+        };
         if changes.base != self.version || !changes.rows.iter().all(|(group, _)| has(group)) {
             return false;
         }
@@ -216,7 +223,13 @@ impl Topology {
                 *there = row;
             }
         }
-        if let Some(MapRest { disks, nodes, members, revoked }) = changes.rest {
+        if let Some(MapRest {
+            disks,
+            nodes,
+            members,
+            revoked,
+        }) = changes.rest
+        {
             (self.disks, self.nodes) = (disks, nodes);
             (self.members, self.revoked) = (members, revoked);
         }
@@ -238,7 +251,10 @@ impl Topology {
 
     /// Looks up a pool by name.
     pub fn pool_named(&self, name: &PoolName) -> Option<&Pool> {
-        self.pools.values().map(|t| &t.pool).find(|p| &p.name == name)
+        self.pools
+            .values()
+            .map(|t| &t.pool)
+            .find(|p| &p.name == name)
     }
 
     /// Returns the replica set of a placement group.
@@ -267,7 +283,14 @@ impl Topology {
     /// Returns the disks that `place` selects: one disk, or all disks of a node.
     pub fn disks_at(&self, place: &crate::node_or_disk::NodeOrDisk) -> Vec<&DiskInfo> {
         let of_node = self.disks.values().filter(|d| d.node == place.node);
-        of_node.filter(|d| place.disk.as_ref().is_none_or(|name| d.name == name.as_str())).collect()
+        of_node
+            .filter(|d| {
+                place
+                    .disk
+                    .as_ref()
+                    .is_none_or(|name| d.name == name.as_str())
+            })
+            .collect()
     }
 
     /// Returns the node that a disk belongs to.
@@ -312,7 +335,9 @@ mod tests {
         let pool_named = |id: u16, pg_bits: u8| Pool {
             id: PoolId(id),
             name: PoolName::new(format!("{id:063}")).unwrap(),
-            scheme: crate::Scheme::Replicated { copies: width as u8 },
+            scheme: crate::Scheme::Replicated {
+                copies: width as u8,
+            },
             pg_bits,
         };
         while left > 0 {
@@ -322,14 +347,24 @@ mod tests {
                 let mut row = PgRow::new(vec![DiskId(1); width]);
                 row.dirty_at = vec![Some(u64::MAX); width];
                 for sources in row.sources.iter_mut().take(moving) {
-                    sources.push(Source { disk: DiskId(1), since: u64::MAX, vouched: true });
+                    sources.push(Source {
+                        disk: DiskId(1),
+                        since: u64::MAX,
+                        vouched: true,
+                    });
                     moving -= 1;
                 }
                 row
             };
             let rows = (0..1u32 << bits).map(row).collect();
             let id = map.pools.len() as u16 + 1;
-            map.pools.insert(PoolId(id), PoolTable { pool: pool_named(id, bits), rows });
+            map.pools.insert(
+                PoolId(id),
+                PoolTable {
+                    pool: pool_named(id, bits),
+                    rows,
+                },
+            );
         }
         for i in 0..MAX_DISKS {
             let zone = ZoneName::new(format!("{i:063}")).unwrap();
@@ -362,7 +397,10 @@ mod tests {
             map.disks.insert(id, disk);
         }
         let revoked = |i| Revocation {
-            actor: Actor { role: Role::Data, name: name(i) },
+            actor: Actor {
+                role: Role::Data,
+                name: name(i),
+            },
             before: u64::MAX,
             at_ms: u64::MAX,
         };
@@ -377,7 +415,11 @@ mod tests {
             let encoded = EncodedMap::of(&map);
             let suspects = Some(map.nodes.keys().cloned().collect());
             let reply = HeartbeatReply {
-                topology: TopologyReply { topology: Some(encoded), suspects, now_ms: u64::MAX },
+                topology: TopologyReply {
+                    topology: Some(encoded),
+                    suspects,
+                    now_ms: u64::MAX,
+                },
                 changes: None,
                 feed: FeedPage::Behind { position: u64::MAX },
                 feed_epoch: u64::MAX,
@@ -387,9 +429,15 @@ mod tests {
             };
             let answer: Result<Response, RpcError> = Ok(Response::Heartbeat(reply));
             let bytes = codec::encode(&answer);
-            assert!(bytes.len() < codec::MAX_MESSAGE, "{} bytes with rows of {width}", bytes.len());
+            assert!(
+                bytes.len() < codec::MAX_MESSAGE,
+                "{} bytes with rows of {width}",
+                bytes.len()
+            );
             let back: Result<Response, RpcError> = codec::decode(&bytes).unwrap();
-            let Ok(Response::Heartbeat(reply)) = back else { panic!("another answer") };
+            let Ok(Response::Heartbeat(reply)) = back else {
+                panic!("another answer")
+            };
             assert_eq!(reply.topology.topology.unwrap().decode().unwrap(), map);
         }
     }

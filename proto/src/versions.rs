@@ -32,7 +32,9 @@ pub type Tags = BTreeMap<String, String>;
 pub fn check_tags(tags: &Tags, limit: usize) -> Result<(), RpcError> {
     let fits = |text: &str, most| text.chars().count() <= most && !text.contains(char::is_control);
     if tags.len() <= limit
-        && tags.iter().all(|(key, value)| !key.is_empty() && fits(key, 128) && fits(value, 256))
+        && tags
+            .iter()
+            .all(|(key, value)| !key.is_empty() && fits(key, 128) && fits(value, 256))
     {
         return Ok(());
     }
@@ -67,7 +69,10 @@ impl std::str::FromStr for VersionId {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "null" => Ok(Self::Null),
-            _ => text.parse().map(Self::Number).map_err(|_| "a version id is a number, or `null`"),
+            _ => text
+                .parse()
+                .map(Self::Number)
+                .map_err(|_| "a version id is a number, or `null`"),
         }
     }
 }
@@ -93,7 +98,11 @@ pub enum LockMode {
 impl LockMode {
     /// Returns the name in lower case.
     pub fn as_str(self) -> &'static str {
-        if self == Self::Governance { "governance" } else { "compliance" }
+        if self == Self::Governance {
+            "governance"
+        } else {
+            "compliance"
+        }
     }
 }
 
@@ -125,10 +134,22 @@ pub struct ObjectLock {
 impl ObjectLock {
     /// Adds the bucket's retention, if that ends later.
     pub fn with_bucket(self, rules: &BucketRules, object: &ObjectRecord) -> Self {
-        let until_ms = object.modified_ms.saturating_add(rules.retention_ms).min(KEPT_MS);
-        let of_bucket =
-            (rules.retention_ms > 0).then_some(Retention { mode: LockMode::Compliance, until_ms });
-        Self { retention: self.retention.into_iter().chain(of_bucket).max_by_key(|one| one.until_ms), ..self }
+        let until_ms = object
+            .modified_ms
+            .saturating_add(rules.retention_ms)
+            .min(KEPT_MS);
+        let of_bucket = (rules.retention_ms > 0).then_some(Retention {
+            mode: LockMode::Compliance,
+            until_ms,
+        });
+        Self {
+            retention: self
+                .retention
+                .into_iter()
+                .chain(of_bucket)
+                .max_by_key(|one| one.until_ms),
+            ..self
+        }
     }
 }
 
@@ -208,14 +229,19 @@ pub struct VersionRef {
 impl VersionRef {
     /// Refers to the latest version of an object.
     pub fn latest(bucket: &BucketName, name: &ObjectName) -> Self {
-        Self { bucket: bucket.clone(), name: name.clone(), version: None }
+        Self {
+            bucket: bucket.clone(),
+            name: name.clone(),
+            version: None,
+        }
     }
 }
 
 impl fmt::Display for VersionRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.bucket, self.name)?;
-        self.version.map_or(Ok(()), |version| write!(f, " (version {version})"))
+        self.version
+            .map_or(Ok(()), |version| write!(f, " (version {version})"))
     }
 }
 
@@ -248,7 +274,9 @@ impl VersionChange {
     pub fn overrides_lock(&self) -> bool {
         matches!(
             self,
-            Self::Delete { bypass: true, .. } | Self::Retain { bypass: true, .. } | Self::Hold(false)
+            Self::Delete { bypass: true, .. }
+                | Self::Retain { bypass: true, .. }
+                | Self::Hold(false)
         )
     }
 }
@@ -298,7 +326,11 @@ pub enum FoundVersion {
 impl FoundVersion {
     /// Returns the object, unless the version is a delete marker.
     pub fn object(&self) -> Option<&ResolvedObject> {
-        if let Self::Object(object, _) = self { Some(object) } else { None }
+        if let Self::Object(object, _) = self {
+            Some(object)
+        } else {
+            None
+        }
     }
 }
 

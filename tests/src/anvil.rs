@@ -17,10 +17,23 @@ impl Drop for Running {
 /// Starts anvil, and returns its URL. It mines a block for each transaction, and a block is final 16 blocks later.
 pub fn start() -> (Running, String) {
     let mut anvil = Command::new(repository().join("client/contracts/node_modules/.bin/anvil"));
-    anvil.args(["--host", "127.0.0.1", "--port", "0", "--slots-in-an-epoch", "8"]).stdout(Stdio::piped());
+    anvil
+        .args([
+            "--host",
+            "127.0.0.1",
+            "--port",
+            "0",
+            "--slots-in-an-epoch",
+            "8",
+        ])
+        .stdout(Stdio::piped());
     let mut anvil = Running(anvil.spawn().expect("`make sdk-tools` installs anvil"));
-    let mut lines = BufReader::new(anvil.0.stdout.take().unwrap()).lines().map_while(Result::ok);
-    let url = lines.find_map(|line| Some(format!("http://{}", line.strip_prefix("Listening on ")?))).unwrap();
+    let mut lines = BufReader::new(anvil.0.stdout.take().unwrap())
+        .lines()
+        .map_while(Result::ok);
+    let url = lines
+        .find_map(|line| Some(format!("http://{}", line.strip_prefix("Listening on ")?)))
+        .unwrap();
     std::thread::spawn(|| lines.count());
     (anvil, url)
 }

@@ -27,43 +27,71 @@ pub struct BatchLoad {
 impl BatchLoad {
     /// Starts uploading files whose names and contents are unique to `round`.
     pub fn start(cluster: &Cluster, bucket: &str, round: u64) -> Self {
-        let (runtime, config) =
-            (Runtime::new().unwrap(), ClientConfig::load(Path::new(&cluster.config())).unwrap());
-        let file = |n| (bucket.parse().unwrap(), format!("{n}").parse().unwrap(), bytes(n + 1, 2000));
+        let (runtime, config) = (
+            Runtime::new().unwrap(),
+            ClientConfig::load(Path::new(&cluster.config())).unwrap(),
+        );
+        let file = |n| {
+            (
+                bucket.parse().unwrap(),
+                format!("{n}").parse().unwrap(),
+                bytes(n + 1, 2000),
+            )
+        };
         let files: Vec<(BucketName, ObjectName, _)> =
             (round * FILES..(round + 1) * FILES).map(file).collect();
         let client = runtime.block_on(Client::connect(&config)).unwrap();
-        let paced = stream::iter((0..).zip(files.clone())).then(async |(n, (bucket, name, content))| {
-            if n % BURST == 0 {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-            // With this condition, a retry that took effect twice would fail.
-            let options = PutOptions {
-                object: Some((bucket, name)),
-                condition: Condition::Absent,
-                ..PutOptions::default()
-            };
-            (options, content)
-        });
-        let results =
-            runtime.spawn(client.put_many(paced).map(|put| put.map(drop).map_err(|e| e.code())).collect());
-        Self { runtime, config, files, results }
+        let paced =
+            stream::iter((0..).zip(files.clone())).then(async |(n, (bucket, name, content))| {
+                if n % BURST == 0 {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                // With this condition, a retry that took effect twice would fail.
+                let options = PutOptions {
+                    object: Some((bucket, name)),
+                    condition: Condition::Absent,
+                    ..PutOptions::default()
+                };
+                (options, content)
+            });
+        let results = runtime.spawn(
+            client
+                .put_many(paced)
+                .map(|put| put.map(drop).map_err(|e| e.code()))
+                .collect(),
+        );
+        Self {
+            runtime,
+            config,
+            files,
+            results,
+        }
     }
 
     /// Waits for the uploads. Asserts that every acknowledged file is intact, and that every other one is intact
     /// or absent. Returns the number of acknowledged files.
     pub fn check(self) -> u64 {
         self.runtime.block_on(async {
-            let (results, client) =
-                (self.results.await.unwrap(), Client::connect(&self.config).await.unwrap());
-            let sources =
-                self.files.iter().map(|(bucket, name, _)| Source::Object(bucket.clone(), name.clone()));
+            let (results, client) = (
+                self.results.await.unwrap(),
+                Client::connect(&self.config).await.unwrap(),
+            );
+            let sources = self
+                .files
+                .iter()
+                .map(|(bucket, name, _)| Source::Object(bucket.clone(), name.clone()));
             let mut downloads = client.get_many(stream::iter(sources));
             for ((_, name, content), result) in self.files.iter().zip(&results) {
-                assert_ne!(*result, Err(ErrorCode::PreconditionFailed), "{name} was committed twice");
+                assert_ne!(
+                    *result,
+                    Err(ErrorCode::PreconditionFailed),
+                    "{name} was committed twice"
+                );
                 let mut found = Vec::new();
                 match downloads.next().await.unwrap() {
-                    Err(error) if error.code() == ErrorCode::NotFound && result.is_err() => continue,
+                    Err(error) if error.code() == ErrorCode::NotFound && result.is_err() => {
+                        continue;
+                    }
                     download => download.unwrap().copy_to(&mut found, None).await.unwrap(),
                 };
                 assert!(found == *content, "{name} has other bytes");

@@ -20,24 +20,48 @@ impl Beside {
     /// RPC or operations endpoint. `change` may edit the copy before it is written to `config`.
     pub fn like(other: &Path, config: &Path, change: impl FnOnce(&mut toml::Table)) -> Self {
         let mut raw: toml::Table = std::fs::read_to_string(other).unwrap().parse().unwrap();
-        ["rpc", "ops"].iter().for_each(|section| drop(raw.remove(*section)));
+        ["rpc", "ops"]
+            .iter()
+            .for_each(|section| drop(raw.remove(*section)));
         // Use the same address family as the other validators.
         let listen: std::net::SocketAddr = raw["listen"].as_str().unwrap().parse().unwrap();
-        raw.insert("listen".into(), std::net::SocketAddr::new(listen.ip(), 0).to_string().into());
+        raw.insert(
+            "listen".into(),
+            std::net::SocketAddr::new(listen.ip(), 0).to_string().into(),
+        );
         change(&mut raw);
         std::fs::write(config, raw.to_string()).unwrap();
-        assert!(wmall(&["validator", "init", "--config", &config.display().to_string()]).status.success());
+        assert!(
+            wmall(&[
+                "validator",
+                "init",
+                "--config",
+                &config.display().to_string()
+            ])
+            .status
+            .success()
+        );
         Self::run(config)
     }
 
     /// Starts a validator from this configuration. Its log is written next to the configuration.
     pub fn run(config: &Path) -> Self {
-        Self::spawn(Command::new(binary()).args(["validator", "run", "--config"]).arg(config), config)
+        Self::spawn(
+            Command::new(binary())
+                .args(["validator", "run", "--config"])
+                .arg(config),
+            config,
+        )
     }
 
     /// Like [`Self::run`], for a gateway.
     pub fn gateway(config: &Path) -> Self {
-        Self::spawn(Command::new(binary()).args(["gateway", "run", "--config"]).arg(config), config)
+        Self::spawn(
+            Command::new(binary())
+                .args(["gateway", "run", "--config"])
+                .arg(config),
+            config,
+        )
     }
 
     /// Starts a validator with an injected fault. `program` is the test's `CARGO_BIN_EXE_byzantine_node`.
@@ -49,7 +73,11 @@ impl Beside {
         let log = config.with_extension("log");
         let out = std::fs::File::create(&log).unwrap();
         command.stdin(Stdio::null());
-        let child = command.stdout(out.try_clone().unwrap()).stderr(out).spawn().unwrap();
+        let child = command
+            .stdout(out.try_clone().unwrap())
+            .stderr(out)
+            .spawn()
+            .unwrap();
         Self { child, log }
     }
 

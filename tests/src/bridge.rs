@@ -22,7 +22,10 @@ pub(crate) fn run(command: &str) -> Result<(), String> {
         .map_err(|e| format!("{command}: {e}"))?;
     match output.status.success() {
         true => Ok(()),
-        false => Err(format!("{command}: {}", String::from_utf8_lossy(&output.stderr))),
+        false => Err(format!(
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        )),
     }
 }
 
@@ -33,16 +36,23 @@ pub(crate) fn must(command: &str) {
 impl Bridge {
     /// Creates a network with this many machines.
     pub fn up(machines: usize) -> Self {
-        let this = Self { id: std::process::id(), machines };
+        let this = Self {
+            id: std::process::id(),
+            machines,
+        };
         let bridge = this.name();
         // Fix the MAC address, which a bridge would otherwise change as ports are added and removed.
-        must(&format!("ip link add {bridge} address 02:00:00:00:00:01 type bridge mcast_snooping 0"));
+        must(&format!(
+            "ip link add {bridge} address 02:00:00:00:00:01 type bridge mcast_snooping 0"
+        ));
         this.add_addresses("ip", &bridge, 1);
         must(&format!("ip link set {bridge} up"));
         for machine in 1..=machines {
             let (space, cable) = (this.space(machine), this.cable(machine));
             must(&format!("ip netns add {space}"));
-            must(&format!("ip link add {cable} type veth peer name eth0 netns {space}"));
+            must(&format!(
+                "ip link add {cable} type veth peer name eth0 netns {space}"
+            ));
             must(&format!("ip link set {cable} master {bridge} up"));
             must(&format!("ip -n {space} link set eth0 up"));
             must(&format!("ip -n {space} link set lo up"));
@@ -75,7 +85,10 @@ impl Bridge {
 
     fn add_addresses(&self, ip: &str, device: &str, host: usize) {
         must(&format!("{ip} addr add {}/24 dev {device}", self.v4(host)));
-        must(&format!("{ip} addr add {}/64 dev {device} nodad", self.v6(host)));
+        must(&format!(
+            "{ip} addr add {}/64 dev {device} nodad",
+            self.v6(host)
+        ));
     }
 
     /// Replaces a machine's addresses with those of host number `host`.
@@ -89,7 +102,9 @@ impl Bridge {
     /// directly.
     pub fn command(&self, machine: usize, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.space(machine)]).arg(program);
+        command
+            .args(["netns", "exec", &self.space(machine)])
+            .arg(program);
         command
     }
 
@@ -100,14 +115,21 @@ impl Bridge {
 
     /// Drops all packets from machine `from` to the initial IPv4 address of machine `to`.
     pub fn block(&self, from: usize, to: usize) {
-        must(&format!("ip -n {} route add blackhole {}/32", self.space(from), self.v4(10 + to)));
+        must(&format!(
+            "ip -n {} route add blackhole {}/32",
+            self.space(from),
+            self.v4(10 + to)
+        ));
     }
 
     /// Undoes every `unplug` and `block`.
     pub fn heal(&self) {
         for machine in 1..=self.machines {
             must(&format!("ip link set {} up", self.cable(machine)));
-            must(&format!("ip -n {} route flush type blackhole", self.space(machine)));
+            must(&format!(
+                "ip -n {} route flush type blackhole",
+                self.space(machine)
+            ));
         }
     }
 }

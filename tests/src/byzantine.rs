@@ -14,7 +14,11 @@ impl ByzantineNode {
     pub fn instead_of(cluster: &Cluster, name: &str, program: &str, lies: &[&str]) -> Self {
         cluster.devnet("stop", name, &[]);
         let mut command = Command::new(program);
-        command.arg(cluster.node_config(name)).args(lies).stdout(Stdio::null()).stderr(Stdio::null());
+        command
+            .arg(cluster.node_config(name))
+            .args(lies)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
         let byzantine = Self(command.spawn().unwrap());
         cluster.wait_status("the liar is up", Duration::from_secs(120), |s| {
             let it = status::node(s, name);

@@ -10,9 +10,20 @@ pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
     let reports = cluster.folder().join("reports");
     let _ = std::fs::remove_dir_all(&reports);
     std::fs::create_dir(&reports).unwrap();
-    cluster.run(&["meta", "snapshot", "save", reports.join("backup").to_str().unwrap()]);
-    let status =
-        crate::wmall(&["-o", "json", "devnet", "status", "--dir", cluster.folder().to_str().unwrap()]);
+    cluster.run(&[
+        "meta",
+        "snapshot",
+        "save",
+        reports.join("backup").to_str().unwrap(),
+    ]);
+    let status = crate::wmall(&[
+        "-o",
+        "json",
+        "devnet",
+        "status",
+        "--dir",
+        cluster.folder().to_str().unwrap(),
+    ]);
     for node in serde_json::from_slice::<Vec<serde_json::Value>>(&status.stdout).unwrap() {
         if node["running"] == true {
             let metrics = http_get(node["ops"].as_str().unwrap(), "/metrics").unwrap();
@@ -23,5 +34,9 @@ pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
     grep.current_dir(cluster.folder())
         .env("LC_ALL", "C")
         .args(["-rlsaP", "-D", "skip", pattern, "nodes", "logs", "reports"]);
-    String::from_utf8(grep.output().unwrap().stdout).unwrap().lines().map(String::from).collect()
+    String::from_utf8(grep.output().unwrap().stdout)
+        .unwrap()
+        .lines()
+        .map(String::from)
+        .collect()
 }

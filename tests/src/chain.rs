@@ -23,28 +23,56 @@ pub struct ChainUsers<'a> {
 }
 
 fn body() -> Body {
-    Record { topic: "t".into(), data: vec![1] }.body()
+    Record {
+        topic: "t".into(),
+        data: vec![1],
+    }
+    .body()
 }
 
 impl<'a> ChainUsers<'a> {
     /// Creates a client for the cluster's chain.
     pub fn of(cluster: &'a Cluster) -> Self {
-        let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        Self { cluster, client: ChainClient::new(&config, LIMIT).unwrap(), runtime }
+        let config = ClientConfig::load(Path::new(&cluster.config()))
+            .unwrap()
+            .chain
+            .unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        Self {
+            cluster,
+            client: ChainClient::new(&config, LIMIT).unwrap(),
+            runtime,
+        }
     }
 
     /// Submits a transaction without waiting for it to be ordered.
     pub fn submit(&self) {
-        let (key, until) = (KeyFile::generate().unwrap(), wmall_runtime::clock::now_ms() + 600_000);
+        let (key, until) = (
+            KeyFile::generate().unwrap(),
+            wmall_runtime::clock::now_ms() + 600_000,
+        );
         let unsigned = Unsigned::new(&self.client.genesis().id(), key.account(), 0, until, body());
         let bytes = Bytes(encode(&key.sign(unsigned)));
-        self.runtime.block_on(async { self.client.any().await.unwrap().submit(vec![bytes]).await.unwrap() });
+        self.runtime.block_on(async {
+            self.client
+                .any()
+                .await
+                .unwrap()
+                .submit(vec![bytes])
+                .await
+                .unwrap()
+        });
     }
 
     /// Submits a transaction and waits until it is final. Returns the height of its block.
     pub fn act(&self) -> u64 {
-        let done = self.runtime.block_on(self.client.act(&KeyFile::generate().unwrap(), body())).unwrap();
+        let done = self
+            .runtime
+            .block_on(self.client.act(&KeyFile::generate().unwrap(), body()))
+            .unwrap();
         done.header.sequence.0
     }
 
@@ -56,7 +84,8 @@ impl<'a> ChainUsers<'a> {
             self.submit();
             last = self.cluster.json_any(&["chain", "status"]);
             let all = last["validators"].as_array().unwrap();
-            all.iter().all(|v| v["state"] == "waiting" && v["archive_error"].is_string())
+            all.iter()
+                .all(|v| v["state"] == "waiting" && v["archive_error"].is_string())
         });
         last
     }

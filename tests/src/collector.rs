@@ -76,8 +76,14 @@ fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
     }
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
-    kept.lock().unwrap().extend(read(&serde_json::from_slice(&body).unwrap()));
-    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}").ok()
+    kept.lock()
+        .unwrap()
+        .extend(read(&serde_json::from_slice(&body).unwrap()));
+    stream
+        .write_all(
+            b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}",
+        )
+        .ok()
 }
 
 fn read(body: &Value) -> Vec<Span> {
@@ -88,15 +94,28 @@ fn read(body: &Value) -> Vec<Span> {
     let mut all = Vec::new();
     for resource in each(body, "resourceSpans") {
         let attributes = each(&resource["resource"], "attributes");
-        let attribute =
-            |key: &str| text(&attributes.iter().find(|a| a["key"] == key).unwrap()["value"]["stringValue"]);
-        for span in each(&resource, "scopeSpans").iter().flat_map(|scope| each(scope, "spans")) {
+        let attribute = |key: &str| {
+            text(&attributes.iter().find(|a| a["key"] == key).unwrap()["value"]["stringValue"])
+        };
+        for span in each(&resource, "scopeSpans")
+            .iter()
+            .flat_map(|scope| each(scope, "spans"))
+        {
             let [trace, id, parent, name] =
                 ["traceId", "spanId", "parentSpanId", "name"].map(|field| text(&span[field]));
-            let [begun, ended] = ["startTimeUnixNano", "endTimeUnixNano"].map(|field| number(&span[field]));
+            let [begun, ended] =
+                ["startTimeUnixNano", "endTimeUnixNano"].map(|field| number(&span[field]));
             let nanos = ended.saturating_sub(begun);
             let (process, service) = (attribute("service.instance.id"), attribute("service.name"));
-            all.push(Span { trace, id, parent, name, process, service, nanos });
+            all.push(Span {
+                trace,
+                id,
+                parent,
+                name,
+                process,
+                service,
+                nanos,
+            });
         }
     }
     all

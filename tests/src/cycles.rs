@@ -22,7 +22,10 @@ struct Rng(u64);
 
 impl Rng {
     fn roll(&mut self, sides: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % sides
     }
 }
@@ -57,20 +60,38 @@ fn content(seed: u64) -> Vec<u8> {
 
 /// Runs at least `rounds` kill cycles and checks all invariants.
 pub fn run(rounds: u64, seed: u64) -> Tally {
-    let options = ["--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "20s"];
+    let options = [
+        "--disk-bytes",
+        "512M",
+        "--condemned-grace",
+        "1s",
+        "--upload-grace",
+        "20s",
+    ];
     let cluster = Cluster::up_with(&options);
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     cluster.run(&["bucket", "create", "small"]);
     let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
     let (mut rng, mut tally) = (Rng(seed), Tally::default());
     // A busy machine writes less per round, so it may need extra rounds before a segment is compacted.
-    let is_compacted = || cluster.nodes().iter().any(|node| has_compacted(&cluster, node));
+    let is_compacted = || {
+        cluster
+            .nodes()
+            .iter()
+            .any(|node| has_compacted(&cluster, node))
+    };
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_some(&cluster, &mut rng, round, &world);
         let batches = BatchLoad::start(&cluster, "small", round);
         std::thread::sleep(Duration::from_millis(rng.roll(900)));
-        cluster.nodes().iter().for_each(|node| cluster.devnet("kill", node, &[]));
-        cluster.nodes().iter().for_each(|node| cluster.devnet("start", node, &[]));
+        cluster
+            .nodes()
+            .iter()
+            .for_each(|node| cluster.devnet("kill", node, &[]));
+        cluster
+            .nodes()
+            .iter()
+            .for_each(|node| cluster.devnet("start", node, &[]));
         // Some commands retry across the restart and succeed, which counts like any other success.
         for Running { name, deed, child } in running {
             let output = child.wait_with_output().unwrap();
@@ -81,7 +102,11 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
             }
         }
         cluster.wait_status("all nodes up", Duration::from_secs(60), |s| {
-            s["nodes"].as_array().unwrap().iter().all(|n| n["state"] == "up" && n["silent_ms"].is_number())
+            s["nodes"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
         });
         tally.batched += batches.check();
         for (name, possible) in &mut world {
@@ -92,7 +117,12 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     tally
 }
 
-fn start_some(cluster: &Cluster, rng: &mut Rng, round: u64, world: &BTreeMap<u64, Possible>) -> Vec<Running> {
+fn start_some(
+    cluster: &Cluster,
+    rng: &mut Rng,
+    round: u64,
+    world: &BTreeMap<u64, Possible>,
+) -> Vec<Running> {
     let first = rng.roll(NAMES);
     let mut running = Vec::new();
     for i in 0..PARALLEL {
@@ -108,7 +138,15 @@ fn start_some(cluster: &Cluster, rng: &mut Rng, round: u64, world: &BTreeMap<u64
         let child = match &deed {
             Deed::Put(seed) => {
                 let file = cluster.write(&format!("in-{i}"), &content(*seed));
-                cluster.spawn(&["--timeout", "2s", "put", &file, &place, "--chunk-size", "256K"])
+                cluster.spawn(&[
+                    "--timeout",
+                    "2s",
+                    "put",
+                    &file,
+                    &place,
+                    "--chunk-size",
+                    "256K",
+                ])
             }
             Deed::Remove => cluster.spawn(&["--timeout", "2s", "rm", &place]),
             Deed::Get(out) => cluster.spawn(&["--timeout", "5s", "get", &place, "-O", out]),
@@ -137,16 +175,30 @@ fn note(possible: &mut Possible, deed: &Deed, output: &Output, tally: &mut Tally
 /// Checks a get. A failure must have an error code that indicates an interruption. A success must return the
 /// object's content, since no other command touches it in that round.
 fn check_get(output: &Output, out: &str, possible: &Possible) {
-    const CUT_OFF: [&str; 6] =
-        ["unreachable", "no_quorum", "timeout", "unavailable", "shutting_down", "not_leader"];
+    const CUT_OFF: [&str; 6] = [
+        "unreachable",
+        "no_quorum",
+        "timeout",
+        "unavailable",
+        "shutting_down",
+        "not_leader",
+    ];
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(CUT_OFF.iter().any(|code| stderr.contains(&format!("error[{code}]"))), "{stderr}");
+        assert!(
+            CUT_OFF
+                .iter()
+                .any(|code| stderr.contains(&format!("error[{code}]"))),
+            "{stderr}"
+        );
         return;
     }
     let found = std::fs::read(out).unwrap();
     assert!(
-        possible.iter().flatten().any(|seed| content(*seed) == found),
+        possible
+            .iter()
+            .flatten()
+            .any(|seed| content(*seed) == found),
         "wrong bytes: none of {possible:?}"
     );
     std::fs::remove_file(out).unwrap();
@@ -155,29 +207,47 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
 /// Reads an object's current value, and asserts that it is one of the possible ones.
 fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
     let (config, out) = (cluster.config(), cluster.path("observed"));
-    let output = wmall(&["--config", &config, "-q", "get", &format!("b/{name}"), "-O", &out]);
+    let output = wmall(&[
+        "--config",
+        &config,
+        "-q",
+        "get",
+        &format!("b/{name}"),
+        "-O",
+        &out,
+    ]);
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(stderr.contains("error[not_found]"), "b/{name}: {stderr}");
-        assert!(possible.contains(&None), "b/{name} is gone; it should be one of {possible:?}");
+        assert!(
+            possible.contains(&None),
+            "b/{name} is gone; it should be one of {possible:?}"
+        );
         return None;
     }
     let found = std::fs::read(&out).unwrap();
     let is = |seed: &&Option<u64>| seed.is_some_and(|s| content(s) == found);
-    *possible.iter().find(is).unwrap_or_else(|| panic!("b/{name} is none of {possible:?}"))
+    *possible
+        .iter()
+        .find(is)
+        .unwrap_or_else(|| panic!("b/{name} is none of {possible:?}"))
 }
 
 /// Checks the final state after all grace periods: counters match a recount, every piece is in place, and
 /// nothing remains of removed objects.
 fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
-    cluster.wait_status("all is stable and nothing is left over", Duration::from_secs(120), |s| {
-        let chunks = s["chunks"]["stable"].as_u64().unwrap();
-        s["tickets"] == 0
-            && s["trash"] == 0
-            && s["condemned_chunks"] == 0
-            && s["chunks"]["warning"] == 0
-            && chunks > 0
-    });
+    cluster.wait_status(
+        "all is stable and nothing is left over",
+        Duration::from_secs(120),
+        |s| {
+            let chunks = s["chunks"]["stable"].as_u64().unwrap();
+            s["tickets"] == 0
+                && s["trash"] == 0
+                && s["condemned_chunks"] == 0
+                && s["chunks"]["warning"] == 0
+                && chunks > 0
+        },
+    );
     // Pieces of interrupted uploads are deleted once the upload fence passes them. The data nodes then match
     // the metadata exactly, in piece count and in bytes.
     cluster.wait_status(
@@ -185,32 +255,66 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
         Duration::from_secs(180),
         |s| {
             let sum = |field: &str| -> u64 {
-                let disks =
-                    s["nodes"].as_array().unwrap().iter().flat_map(|n| n["disks"].as_array().unwrap());
+                let disks = s["nodes"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .flat_map(|n| n["disks"].as_array().unwrap());
                 disks.map(|d| d[field].as_u64().unwrap()).sum()
             };
             let pieces = 3 * s["chunks"]["stable"].as_u64().unwrap();
             sum("pieces") == pieces && Some(sum("used_bytes")) == s["redundant_bytes"].as_u64()
         },
     );
-    assert!(cluster.nodes().iter().any(|node| has_compacted(cluster, node)), "nothing was compacted");
-    let there: Vec<u64> = world.iter().filter(|(_, p)| p[0].is_some()).map(|(n, _)| *n).collect();
-    assert_eq!(cluster.json(&["bucket", "show", "b"])[0]["objects"], there.len());
+    assert!(
+        cluster
+            .nodes()
+            .iter()
+            .any(|node| has_compacted(cluster, node)),
+        "nothing was compacted"
+    );
+    let there: Vec<u64> = world
+        .iter()
+        .filter(|(_, p)| p[0].is_some())
+        .map(|(n, _)| *n)
+        .collect();
+    assert_eq!(
+        cluster.json(&["bucket", "show", "b"])[0]["objects"],
+        there.len()
+    );
     for name in there {
         cluster.run(&["verify", &format!("b/{name}"), "--deep"]);
     }
     let snapshot = cluster.path("end.snap");
     let audit = cluster.json(&["meta", "snapshot", "save", &snapshot]);
-    assert_eq!(audit["troubles"], serde_json::json!([]), "references and counters equal a recount");
+    assert_eq!(
+        audit["troubles"],
+        serde_json::json!([]),
+        "references and counters equal a recount"
+    );
 }
 
 /// Returns whether compaction has removed a segment from a data node's disk.
 fn has_compacted(cluster: &Cluster, node: &str) -> bool {
-    let folder = cluster.folder().join("nodes").join(node).join("disk-1/segments");
-    let Ok(entries) = std::fs::read_dir(folder) else { return false };
+    let folder = cluster
+        .folder()
+        .join("nodes")
+        .join(node)
+        .join("disk-1/segments");
+    let Ok(entries) = std::fs::read_dir(folder) else {
+        return false;
+    };
     let number = |entry: std::io::Result<std::fs::DirEntry>| {
-        entry.ok()?.file_name().to_str()?.strip_suffix(".seg")?.parse::<u64>().ok()
+        entry
+            .ok()?
+            .file_name()
+            .to_str()?
+            .strip_suffix(".seg")?
+            .parse::<u64>()
+            .ok()
     };
     let numbers: std::collections::BTreeSet<u64> = entries.filter_map(number).collect();
-    numbers.last().is_some_and(|last| *last + 1 > numbers.len() as u64)
+    numbers
+        .last()
+        .is_some_and(|last| *last + 1 > numbers.len() as u64)
 }

@@ -12,15 +12,23 @@ pub const RIGHT: &str = "+0";
 /// Finds libfaketime, which Debian installs in the architecture-specific library directory.
 fn library() -> Option<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib").ok()?.flatten();
-    folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1")).find(|path| path.exists())
+    folders
+        .map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"))
+        .find(|path| path.exists())
 }
 
 /// Returns whether libfaketime is installed; `make test-tools` installs it if permitted. If not, prints a
 /// notice and the calling test skips itself. Panics instead when running as root.
 pub fn is_there() -> bool {
     let there = library().is_some();
-    assert!(there || !rustix::process::geteuid().is_root(), "no libfaketime; `make test-tools` installs it");
-    crate::skip::unless(there, "wrong clocks need libfaketime; on Debian: apt-get install faketime")
+    assert!(
+        there || !rustix::process::geteuid().is_root(),
+        "no libfaketime; `make test-tools` installs it"
+    );
+    crate::skip::unless(
+        there,
+        "wrong clocks need libfaketime; on Debian: apt-get install faketime",
+    )
 }
 
 /// Builds a `wmall` command with a fake clock, which its child processes inherit.
@@ -29,7 +37,9 @@ fn command(args: &[&str]) -> Command {
     command.args(args).stdin(Stdio::null());
     command.env("LD_PRELOAD", library().expect("libfaketime"));
     // Fake only the wall clock, not timers or file timestamps.
-    command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("NO_FAKE_STAT", "1");
+    command
+        .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+        .env("NO_FAKE_STAT", "1");
     // Otherwise the offset file is reread only every ten seconds.
     command.env("FAKETIME_NO_CACHE", "1");
     command
@@ -37,7 +47,10 @@ fn command(args: &[&str]) -> Command {
 
 /// Runs `wmall` to completion with a clock offset such as `-150m`.
 pub fn wmall_at(offset: &str, args: &[&str]) -> Output {
-    command(args).env("FAKETIME", offset).output().expect("wmall does not start")
+    command(args)
+        .env("FAKETIME", offset)
+        .output()
+        .expect("wmall does not start")
 }
 
 /// Controls the wall clocks of a cluster's nodes.
@@ -57,7 +70,10 @@ impl<'a> Clocks<'a> {
     /// Sets a node's clock ahead of this machine's (`+400d`) or behind it (`-3h`).
     pub fn set(&self, node: &str, offset: &str) {
         // Replace the file atomically: the node may read it at any time, and would misread a partial offset.
-        let new = self.0.write(&format!("clock-{node}.new"), format!("{offset}\n").as_bytes());
+        let new = self.0.write(
+            &format!("clock-{node}.new"),
+            format!("{offset}\n").as_bytes(),
+        );
         std::fs::rename(new, self.file(node)).unwrap();
     }
 
@@ -75,7 +91,14 @@ impl<'a> Clocks<'a> {
     pub fn start(&self, node: &str) {
         let net = self.0.folder().display().to_string();
         let mut starting = command(&["devnet", "start", node, "--dir", &net]);
-        let output = starting.env("FAKETIME_TIMESTAMP_FILE", self.file(node)).output().unwrap();
-        assert!(output.status.success(), "{node}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = starting
+            .env("FAKETIME_TIMESTAMP_FILE", self.file(node))
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{node}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 }

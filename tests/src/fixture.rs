@@ -18,8 +18,15 @@ pub const V0_3_0: &str = "90a1761a";
 /// Builds a release with `tests/older.sh` if necessary, and returns its directory. Reports the test as skipped if the
 /// checkout has no history.
 pub fn built_release(commit: &str) -> Option<PathBuf> {
-    assert!(Command::new(repository().join("tests/older.sh")).arg(commit).status().unwrap().success());
-    Some(repository().join("target/older").join(commit)).filter(|directory| directory.join("wmall").exists())
+    assert!(
+        Command::new(repository().join("tests/older.sh"))
+            .arg(commit)
+            .status()
+            .unwrap()
+            .success()
+    );
+    Some(repository().join("target/older").join(commit))
+        .filter(|directory| directory.join("wmall").exists())
 }
 
 /// Returns the path of a file in `tests/releases/`.
@@ -30,15 +37,36 @@ pub fn release_file(name: &str) -> PathBuf {
 /// Unpacks the stopped cluster of a release, such as `format_2`, into a directory.
 pub fn unpack(release: &str, into: &Path) {
     let is_archive = |path: &PathBuf| path.file_stem().unwrap() == "cluster.tar";
-    let archive = files_below(&release_file(release)).into_iter().find(is_archive).unwrap();
-    assert!(Command::new("tar").arg("-C").arg(into).arg("-xf").arg(archive).status().unwrap().success());
+    let archive = files_below(&release_file(release))
+        .into_iter()
+        .find(is_archive)
+        .unwrap();
+    assert!(
+        Command::new("tar")
+            .arg("-C")
+            .arg(into)
+            .arg("-xf")
+            .arg(archive)
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 /// Returns all files below a directory, sorted.
 pub fn files_below(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> =
-        entries.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect();
+    let entries = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> = entries
+        .flat_map(|path| {
+            if path.is_dir() {
+                files_below(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect();
     files.sort();
     files
 }
@@ -46,18 +74,32 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
 /// Replaces the cluster CA and every certificate below `root`, so that the fixture never expires. Roles and
 /// names are taken from the old identities.
 fn reissue(root: &Path) {
-    let cluster = Identity::load(&root.join("net/identities/admin")).unwrap().cluster();
+    let cluster = Identity::load(&root.join("net/identities/admin"))
+        .unwrap()
+        .cluster();
     let authority = root.join("net/ca");
-    for key in files_below(&authority).iter().filter(|path| path.extension().is_some_and(|end| end == "key"))
+    for key in files_below(&authority)
+        .iter()
+        .filter(|path| path.extension().is_some_and(|end| end == "key"))
     {
         fs::remove_file(key).unwrap();
     }
     let issuer = create_authority(&authority, cluster).unwrap();
-    for certificate in files_below(root).iter().filter(|path| path.ends_with("cert.pem")) {
+    for certificate in files_below(root)
+        .iter()
+        .filter(|path| path.ends_with("cert.pem"))
+    {
         let directory = certificate.parent().unwrap();
         let old = Identity::load(directory).unwrap();
         old.check_key().unwrap();
-        issuer.issue(directory, old.peer().role, &old.peer().node, Duration::from_secs(30 * 86_400)).unwrap();
+        issuer
+            .issue(
+                directory,
+                old.peer().role,
+                &old.peer().node,
+                Duration::from_secs(30 * 86_400),
+            )
+            .unwrap();
         if Issuer::exists(directory) {
             let (certificate, key) = issuer.to_pem();
             Issuer::save(directory, &certificate, &key).unwrap();
@@ -78,10 +120,16 @@ impl Restored {
     pub fn start(release: &str) -> Self {
         let _ports = File::open(release_file(release)).unwrap();
         _ports.lock().unwrap();
-        let cluster = Cluster { dir: tempfile::tempdir().unwrap(), _place: ClusterPermit::take() };
+        let cluster = Cluster {
+            dir: tempfile::tempdir().unwrap(),
+            _place: ClusterPermit::take(),
+        };
         unpack(release, cluster.dir.path());
         reissue(cluster.dir.path());
-        cluster.nodes().iter().for_each(|node| cluster.devnet("start", node, &[]));
+        cluster
+            .nodes()
+            .iter()
+            .for_each(|node| cluster.devnet("start", node, &[]));
         Self { cluster, _ports }
     }
 }

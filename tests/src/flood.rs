@@ -32,14 +32,21 @@ pub struct Flood {
 impl Flood {
     /// Starts flooding the given UDP and TCP addresses.
     pub fn start(udp: Vec<SocketAddr>, tcp: Vec<SocketAddr>) -> Self {
-        let (stop, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (stop, sent) = (
+            Arc::new(AtomicBool::new(false)),
+            Arc::new(AtomicU64::new(0)),
+        );
         let (flag, ports) = (stop.clone(), udp.clone());
         let handshakes = std::thread::spawn(move || shake_hands(&ports, &flag));
         let (flag, count) = (stop.clone(), sent.clone());
         let datagrams = std::thread::spawn(move || send_datagrams(&udp, &flag, &count));
         let flag = stop.clone();
         let connections = std::thread::spawn(move || hold_connections(&tcp, &flag));
-        Self { stop, sent, threads: vec![datagrams, handshakes, connections] }
+        Self {
+            stop,
+            sent,
+            threads: vec![datagrams, handshakes, connections],
+        }
     }
 
     /// Returns the number of datagrams sent so far.
@@ -58,7 +65,9 @@ impl Drop for Flood {
 }
 
 fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
-    let sockets: Vec<UdpSocket> = (0..16).filter_map(|_| UdpSocket::bind((ports[0].ip(), 0)).ok()).collect();
+    let sockets: Vec<UdpSocket> = (0..16)
+        .filter_map(|_| UdpSocket::bind((ports[0].ip(), 0)).ok())
+        .collect();
     let mut n = 0u64;
     while !stop.load(Ordering::Relaxed) {
         for _ in 0..BURST {
@@ -81,8 +90,10 @@ fn hostile(n: u64) -> Vec<u8> {
         // The long header of an Initial packet (RFC 9000 section 17.2.2) with unknown connection IDs, and
         // random bytes in place of the CRYPTO frame.
         1 => {
-            let head =
-                [0xc3, 0, 0, 0, 1, 8, 1, 2, 3, 4, 5, 6, 7, n as u8, 8, 8, 7, 6, 5, 4, 3, 2, 1, 0, 0x44, 0x80];
+            let head = [
+                0xc3, 0, 0, 0, 1, 8, 1, 2, 3, 4, 5, 6, 7, n as u8, 8, 8, 7, 6, 5, 4, 3, 2, 1, 0,
+                0x44, 0x80,
+            ];
             let length = head.len().min(datagram.len());
             datagram[..length].copy_from_slice(&head[..length]);
         }
@@ -98,27 +109,47 @@ fn hostile(n: u64) -> Vec<u8> {
 
 /// Repeats real QUIC handshakes with a certificate from another CA. Each fails at certificate verification.
 fn shake_hands(ports: &[SocketAddr], stop: &AtomicBool) {
-    let Ok(folder) = tempfile::tempdir() else { return };
-    let (Ok(cluster), Ok(name)) =
-        (wmall_proto::ids::parse_hex(&"ab".repeat(16)).ok_or(()), NodeName::new("x"))
-    else {
+    let Ok(folder) = tempfile::tempdir() else {
         return;
     };
-    let Ok(issuer) = wmall_transport::create_authority(&folder.path().join("ca"), ClusterId(cluster)) else {
+    let (Ok(cluster), Ok(name)) = (
+        wmall_proto::ids::parse_hex(&"ab".repeat(16)).ok_or(()),
+        NodeName::new("x"),
+    ) else {
+        return;
+    };
+    let Ok(issuer) =
+        wmall_transport::create_authority(&folder.path().join("ca"), ClusterId(cluster))
+    else {
         return;
     };
     let identity = folder.path().join("identity");
     let issued = issuer.issue(&identity, Role::Admin, &name, Duration::from_secs(3600));
-    let (Ok(()), Ok(identity)) = (issued, Identity::load(&identity)) else { return };
-    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
+    let (Ok(()), Ok(identity)) = (issued, Identity::load(&identity)) else {
+        return;
+    };
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+    else {
+        return;
+    };
     runtime.block_on(async {
         let mut n = 0;
         while !stop.load(Ordering::Relaxed) {
             n += 1;
             // Use a new endpoint each time, so that no connection failure is cached.
-            let Ok(endpoint) = Endpoint::client(&identity) else { continue };
+            let Ok(endpoint) = Endpoint::client(&identity) else {
+                continue;
+            };
             let target = Target::metadata(&name, &ports[n % ports.len()].into());
-            let _ = endpoint.call(&target, &MetadataRequest::Status.into(), Duration::from_millis(200)).await;
+            let _ = endpoint
+                .call(
+                    &target,
+                    &MetadataRequest::Status.into(),
+                    Duration::from_millis(200),
+                )
+                .await;
         }
     });
 }
@@ -128,7 +159,9 @@ fn hold_connections(ports: &[SocketAddr], stop: &AtomicBool) {
     let mut n = 0u64;
     while !stop.load(Ordering::Relaxed) {
         n += 1;
-        let Some(to) = ports.get(n as usize % ports.len().max(1)) else { return };
+        let Some(to) = ports.get(n as usize % ports.len().max(1)) else {
+            return;
+        };
         if let Ok(mut stream) = TcpStream::connect_timeout(to, Duration::from_millis(200)) {
             let _ = stream.set_write_timeout(Some(Duration::from_millis(50)));
             // Send a partial request, random bytes, or nothing.

@@ -17,8 +17,8 @@ use wmall_proto::join::{JoinRequest, JoinToken};
 use wmall_proto::rpc::{CallKind, Request, Response};
 use wmall_proto::{FileId, RpcError, codec};
 use wmall_rbft::{
-    ChainId, Checker, Config, Digest, Durable, Epoch, Input, Message, Nonce, Output, PublicKey, Rbft, Rules,
-    Sequence, Signature, Signer, Time, ValidatorSet, verify,
+    ChainId, Checker, Config, Digest, Durable, Epoch, Input, Message, Nonce, Output, PublicKey,
+    Rbft, Rules, Sequence, Signature, Signer, Time, ValidatorSet, verify,
 };
 
 /// A fuzz target: its name and its body.
@@ -48,16 +48,23 @@ pub fn sealed(bytes: &[u8]) {
     if let Ok(content) = keys.open(bytes) {
         assert_eq!(keys.seal(&content).as_deref(), Ok(bytes));
     }
-    let reader = ReaderKey::parse(&String::from_utf8_lossy(bytes)).unwrap_or_else(ReaderKey::generate);
+    let reader =
+        ReaderKey::parse(&String::from_utf8_lossy(bytes)).unwrap_or_else(ReaderKey::generate);
     assert_eq!(reader.decrypt(bytes), None);
-    assert_eq!(Keyring::read(bytes, "bucket").and_then(|keyring| keyring.open::<u8>(&reader)), None);
+    assert_eq!(
+        Keyring::read(bytes, "bucket").and_then(|keyring| keyring.open::<u8>(&reader)),
+        None
+    );
     let _ = CredentialFile::read(bytes);
     let genesis = wmall_ledger::Genesis {
         version: 1,
         parameters: wmall_ledger::Parameters::default(),
         time: wmall_rbft::Time(0),
         validators: Vec::new(),
-        council: wmall_ledger::Council { keys: Vec::new(), threshold: 0 },
+        council: wmall_ledger::Council {
+            keys: Vec::new(),
+            threshold: 0,
+        },
         assets: Vec::new(),
         predecessor: None,
         archive: None,
@@ -70,9 +77,21 @@ pub fn zero_knowledge(bytes: &[u8]) {
     use wmall_ledger::{AccountId, Body, Runtime, Unsigned};
     let chain = wmall_rbft::ChainId(wmall_rbft::Digest([7; 32]));
     let all = [20, 21].map(|module| {
-        Unsigned::new(&chain, AccountId([7; 32]), 0, 0, Body { module, payload: bytes.into() })
+        Unsigned::new(
+            &chain,
+            AccountId([7; 32]),
+            0,
+            0,
+            Body {
+                module,
+                payload: bytes.into(),
+            },
+        )
     });
-    assert_eq!(wmall_chain_runtime::Modules.verify_proofs(&all.each_ref()), [false; 2]);
+    assert_eq!(
+        wmall_chain_runtime::Modules.verify_proofs(&all.each_ref()),
+        [false; 2]
+    );
     let (points, rest) = bytes.as_chunks();
     let _ = wmall_proofs::amount::balances(
         (points, 0),
@@ -94,14 +113,21 @@ pub fn frames_and_answers(bytes: &[u8]) {
     }
     if let Ok(answer) = codec::decode::<Result<Response, RpcError>>(bytes) {
         let again = codec::encode(&answer);
-        assert_eq!(codec::decode::<Result<Response, RpcError>>(&again), Ok(answer));
+        assert_eq!(
+            codec::decode::<Result<Response, RpcError>>(&again),
+            Ok(answer)
+        );
     }
 }
 
 /// Prefixes arbitrary bytes with each request tag in turn, so that every request decoder sees them.
 pub fn every_request(bytes: &[u8]) {
     // The last three tags wrap another request.
-    for number in CallKind::EVERY.iter().map(|kind| *kind as u32).chain(128..=130) {
+    for number in CallKind::EVERY
+        .iter()
+        .map(|kind| *kind as u32)
+        .chain(128..=130)
+    {
         let message = [&number.to_le_bytes(), bytes].concat();
         if let Ok(request) = codec::decode::<Request>(&message) {
             assert_eq!(codec::encode(&request), message);
@@ -113,7 +139,9 @@ pub fn every_request(bytes: &[u8]) {
 /// Overwrites part of a journal segment with arbitrary bytes. Opening must fail or recover all earlier
 /// records.
 pub fn journal(bytes: &[u8]) {
-    let Some((at, junk)) = place(bytes) else { return };
+    let Some((at, junk)) = place(bytes) else {
+        return;
+    };
     let options = || Options {
         identity: [5; 16],
         nonce: |number| [number as u8; 16],
@@ -125,11 +153,16 @@ pub fn journal(bytes: &[u8]) {
         name: "fuzz".into(),
     };
     let disk = SimDisk::new();
-    let journal = Journal::open(Arc::new(disk.clone()), options(), |_| Ok(())).expect("an empty folder");
+    let journal =
+        Journal::open(Arc::new(disk.clone()), options(), |_| Ok(())).expect("an empty folder");
     let mut ends = Vec::new();
     for n in 0..12u8 {
-        let record =
-            Record { kind: 1, meta: vec![n], payload: vec![vec![n; 100].into()], ..Record::default() };
+        let record = Record {
+            kind: 1,
+            meta: vec![n],
+            payload: vec![vec![n; 100].into()],
+            ..Record::default()
+        };
         let places = journal.append_and_wait(vec![record]).expect("room");
         let place = places.first().expect("a place");
         ends.push(place.offset + Journal::record_bytes(1, 100));
@@ -138,7 +171,8 @@ pub fn journal(bytes: &[u8]) {
     let file = disk.open("0000000000.seg").expect("a segment");
     let at = usize::from(at) % 4096;
     let junk = &junk[..junk.len().min(4096 - at)];
-    file.write_at(&[bytes::Bytes::copy_from_slice(junk)], at as u64).expect("in bounds");
+    file.write_at(&[bytes::Bytes::copy_from_slice(junk)], at as u64)
+        .expect("in bounds");
     file.sync_all().expect("a sync");
     let mut seen = Vec::new();
     let opened = Journal::open(Arc::new(disk), options(), |found| {
@@ -150,7 +184,11 @@ pub fn journal(bytes: &[u8]) {
         // must replay them in order.
         let whole = ends.iter().filter(|end| **end <= at as u64).count();
         let expected: Vec<Vec<u8>> = (0..whole as u8).map(|n| vec![n]).collect();
-        assert_eq!(seen.get(..whole), Some(&expected[..]), "records before offset {at}");
+        assert_eq!(
+            seen.get(..whole),
+            Some(&expected[..]),
+            "records before offset {at}"
+        );
     }
 }
 
@@ -199,8 +237,16 @@ pub fn small_genesis() -> Genesis {
         version: 1,
         parameters: Parameters::default(),
         time: Time(0),
-        validators: (1..5).map(|n| FirstValidator { key: key(n), address: "here:1".into() }).collect(),
-        council: Council { keys: vec![key(1)], threshold: 1 },
+        validators: (1..5)
+            .map(|n| FirstValidator {
+                key: key(n),
+                address: "here:1".into(),
+            })
+            .collect(),
+        council: Council {
+            keys: vec![key(1)],
+            threshold: 1,
+        },
         assets: vec![FirstAsset {
             name: "points".into(),
             decimals: 0,
@@ -223,12 +269,26 @@ pub fn ledger(bytes: &[u8]) {
     if let Ok(transaction) = Transaction::check(bytes, id, &Anybody) {
         assert_eq!(wmall_ledger::encode(&transaction), bytes);
         let (sequence, epoch, time) = (Sequence(1), Epoch(0), Time(1));
-        let (parent, proposal, transactions) =
-            (id.0, Digest([0; 32]), vec![transaction.clone(), transaction]);
-        let block = wmall_ledger::Block { sequence, epoch, time, parent, proposal, transactions };
-        let done = wmall_ledger::execute(&Modules, state, &block).expect("a state that can be read");
+        let (parent, proposal, transactions) = (
+            id.0,
+            Digest([0; 32]),
+            vec![transaction.clone(), transaction],
+        );
+        let block = wmall_ledger::Block {
+            sequence,
+            epoch,
+            time,
+            parent,
+            proposal,
+            transactions,
+        };
+        let done =
+            wmall_ledger::execute(&Modules, state, &block).expect("a state that can be read");
         let is_done = |outcome: &&Outcome| matches!(outcome, Outcome::Done(_));
-        assert!(done.outcomes.iter().filter(is_done).count() < 2, "a nonce is good once");
+        assert!(
+            done.outcomes.iter().filter(is_done).count() < 2,
+            "a nonce is good once"
+        );
     }
     if let Ok(genesis) = wmall_ledger::decode::<Genesis>(bytes) {
         assert_eq!(wmall_ledger::encode(&genesis), bytes);
@@ -272,12 +332,26 @@ impl Signer for Anybody {
 /// Feeds arbitrary bytes, as a sequence of consensus messages, to one validator of four. Every message that
 /// decodes must round-trip, and the consensus core must handle it without panicking.
 pub fn consensus(bytes: &[u8]) {
-    let (chain, config) = (ChainId(Digest([3; 32])), Config { checkpoint_interval: 1, ..Config::default() });
+    let (chain, config) = (
+        ChainId(Digest([3; 32])),
+        Config {
+            checkpoint_interval: 1,
+            ..Config::default()
+        },
+    );
     let keys: Vec<PublicKey> = (1..=4).map(|n| [n; 32]).collect();
-    let (Some(&own), Ok(set)) = (keys.first(), ValidatorSet::new(Epoch(0), keys.clone())) else { return };
+    let (Some(&own), Ok(set)) = (keys.first(), ValidatorSet::new(Epoch(0), keys.clone())) else {
+        return;
+    };
     let mut memory = Durable::new(set);
-    let Ok(mut replica) = Rbft::new(chain, config, (own, Box::new(Anybody)), memory.clone()) else { return };
-    let mut inputs = vec![Input::Start { secret: Nonce(1), change: None, batches: Vec::new() }];
+    let Ok(mut replica) = Rbft::new(chain, config, (own, Box::new(Anybody)), memory.clone()) else {
+        return;
+    };
+    let mut inputs = vec![Input::Start {
+        secret: Nonce(1),
+        change: None,
+        batches: Vec::new(),
+    }];
     let (mut rest, mut now) = (bytes, 0);
     // Simulated host behaviour: whether a stored batch is reported as already executed, and whether a state
     // sync succeeds.
@@ -290,7 +364,9 @@ pub fn consensus(bytes: &[u8]) {
             for output in replica.step(Time(now), input) {
                 match output {
                     Output::Persist(record) => memory.apply(&record),
-                    Output::StoreBatch(digest, _) => inputs.push(Input::BatchStored { digest, done }),
+                    Output::StoreBatch(digest, _) => {
+                        inputs.push(Input::BatchStored { digest, done })
+                    }
                     Output::Execute(block) => {
                         let sequence = block.proposal.sequence;
                         inputs.push(Input::Executed {
@@ -301,11 +377,15 @@ pub fn consensus(bytes: &[u8]) {
                         });
                     }
                     Output::SyncState(certificate) if finds => {
-                        inputs.push(Input::StateSynced { certificate, change: None, done: Vec::new() });
+                        inputs.push(Input::StateSynced {
+                            certificate,
+                            change: None,
+                            done: Vec::new(),
+                        });
                     }
                     Output::Send { message, .. } => {
-                        if let Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } =
-                            &message
+                        if let Message::Negotiate { nonce, .. }
+                        | Message::RecoveryInit { nonce, .. } = &message
                         {
                             asked = *nonce;
                         }
@@ -319,13 +399,18 @@ pub fn consensus(bytes: &[u8]) {
                 }
             }
         }
-        let Some((&[who, wait, low, high], more)) = rest.split_first_chunk::<4>() else { return };
-        let (message, more) = more.split_at(usize::from(u16::from_le_bytes([low, high])).min(more.len()));
+        let Some((&[who, wait, low, high], more)) = rest.split_first_chunk::<4>() else {
+            return;
+        };
+        let (message, more) =
+            more.split_at(usize::from(u16::from_le_bytes([low, high])).min(more.len()));
         rest = more;
         now += u64::from(wait) * 20;
         (done, finds) = (who & 0x80 != 0, who & 0x40 != 0);
         inputs.push(Input::Tick);
-        let Ok(mut decoded) = Message::decode(message) else { continue };
+        let Ok(mut decoded) = Message::decode(message) else {
+            continue;
+        };
         assert_eq!(decoded.encode(), message);
         if let Message::Negotiated { nonce, .. } | Message::Recovery { nonce, .. } = &mut decoded
             && who & 0x20 == 0
@@ -333,8 +418,17 @@ pub fn consensus(bytes: &[u8]) {
             *nonce = asked;
         }
         let (max_batches, window) = (config.max_batches, config.window());
-        let rules = Rules { chain: &chain, sets: &memory.sets, checker: &Anybody, max_batches, window };
-        let from = keys.get(usize::from(who) % keys.len()).copied().unwrap_or(own);
+        let rules = Rules {
+            chain: &chain,
+            sets: &memory.sets,
+            checker: &Anybody,
+            max_batches,
+            window,
+        };
+        let from = keys
+            .get(usize::from(who) % keys.len())
+            .copied()
+            .unwrap_or(own);
         if let Ok(verified) = verify(rules, from, decoded) {
             inputs.push(Input::Message(verified));
         }
@@ -355,7 +449,9 @@ pub fn contract(bytes: &[u8]) {
             Ok("1".into())
         }
     }
-    let Ok(module) = wmall_wasm::instrument(bytes) else { return };
+    let Ok(module) = wmall_wasm::instrument(bytes) else {
+        return;
+    };
     let program = Program::compile(bytes).unwrap();
     for method in &module.methods {
         let [first, second] = [0; 2].map(|_| program.run(Some(method), &mut Left(5000)));

@@ -72,11 +72,18 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
         let open = |i: &usize| done[i / 64] >> (i % 64) & 1 == 0;
         let unanswered = |i: &usize| all[*i].answer == Answer::Unknown;
         // The next operation must have begun before the earliest remaining one ended.
-        let Some(limit) = (0..all.len()).filter(open).filter(|i| !unanswered(i)).map(|i| all[i].to).min()
+        let Some(limit) = (0..all.len())
+            .filter(open)
+            .filter(|i| !unanswered(i))
+            .map(|i| all[i].to)
+            .min()
         else {
             return true;
         };
-        for i in (0..all.len()).filter(open).take_while(|&i| all[i].from <= limit) {
+        for i in (0..all.len())
+            .filter(open)
+            .take_while(|&i| all[i].from <= limit)
+        {
             let (answer, next) = step(state, all[i].ask);
             if answer == all[i].answer || unanswered(&i) {
                 let mut then = done.clone();
@@ -95,7 +102,12 @@ mod tests {
     use super::*;
 
     fn op(ask: Ask, answer: Answer, from: u64, to: u64) -> Operation {
-        Operation { ask, answer, from, to }
+        Operation {
+            ask,
+            answer,
+            from,
+            to,
+        }
     }
 
     #[test]
@@ -104,13 +116,27 @@ mod tests {
         use Ask::{Get, Put, PutIfAbsent, PutIfMatch, Remove};
         let put = op(Put(1), Done, 0, 10);
         // A read concurrent with a write may see either value; a later read must see the write.
-        assert!(is_linearizable(&[put, op(Get, Value(None), 5, 6), op(Get, Value(Some(1)), 7, 8)]));
-        assert!(!is_linearizable(&[put, op(Get, Value(Some(1)), 5, 6), op(Get, Value(None), 7, 8)]));
-        assert!(!is_linearizable(&[put, op(Get, Value(None), 11, 12)]), "a stale read");
+        assert!(is_linearizable(&[
+            put,
+            op(Get, Value(None), 5, 6),
+            op(Get, Value(Some(1)), 7, 8)
+        ]));
+        assert!(!is_linearizable(&[
+            put,
+            op(Get, Value(Some(1)), 5, 6),
+            op(Get, Value(None), 7, 8)
+        ]));
+        assert!(
+            !is_linearizable(&[put, op(Get, Value(None), 11, 12)]),
+            "a stale read"
+        );
         // Two conditional creates cannot both succeed.
         let absent = |v, from| op(PutIfAbsent(v), Done, from, from + 10);
         assert!(!is_linearizable(&[absent(1, 0), absent(2, 5)]));
-        assert!(is_linearizable(&[absent(1, 0), op(PutIfAbsent(2), Refused, 5, 9)]));
+        assert!(is_linearizable(&[
+            absent(1, 0),
+            op(PutIfAbsent(2), Refused, 5, 9)
+        ]));
         // A lost update.
         let swap = |new, from| op(PutIfMatch(1, new), Done, from, from + 10);
         assert!(!is_linearizable(&[put, swap(2, 20), swap(3, 25)]));
@@ -119,11 +145,29 @@ mod tests {
         let read = |v, from| op(Get, Value(Some(v)), from, from + 1);
         assert!(is_linearizable(&[put, lost, read(1, 50), read(2, 90)]));
         assert!(is_linearizable(&[put, lost, read(1, 50), read(1, 90)]));
-        assert!(!is_linearizable(&[put, lost, read(1, 50), read(2, 90), read(1, 95)]));
+        assert!(!is_linearizable(&[
+            put,
+            lost,
+            read(1, 50),
+            read(2, 90),
+            read(1, 95)
+        ]));
         // An acknowledged removal is permanent, and a second removal finds nothing.
-        assert!(!is_linearizable(&[put, op(Remove, Done, 20, 21), read(1, 30)]));
-        assert!(!is_linearizable(&[put, op(Remove, Done, 20, 21), op(Remove, Done, 30, 31)]));
-        assert!(is_linearizable(&[put, op(Remove, Done, 20, 21), op(Remove, Refused, 30, 31)]));
+        assert!(!is_linearizable(&[
+            put,
+            op(Remove, Done, 20, 21),
+            read(1, 30)
+        ]));
+        assert!(!is_linearizable(&[
+            put,
+            op(Remove, Done, 20, 21),
+            op(Remove, Done, 30, 31)
+        ]));
+        assert!(is_linearizable(&[
+            put,
+            op(Remove, Done, 20, 21),
+            op(Remove, Refused, 30, 31)
+        ]));
     }
 
     #[test]

@@ -36,7 +36,12 @@ impl Held {
     fn of(endpoints: Vec<Endpoint>) -> Self {
         let (tasks, connections) = (JoinSet::new(), Vec::new());
         let answered = Arc::new([AtomicU64::new(0), AtomicU64::new(0)]);
-        Self { _tasks: tasks, _endpoints: endpoints, _connections: connections, answered }
+        Self {
+            _tasks: tasks,
+            _endpoints: endpoints,
+            _connections: connections,
+            answered,
+        }
     }
 
     /// Returns the number of calls that got a response, and how many of those responses were `busy`.
@@ -49,7 +54,9 @@ impl Held {
 impl Hostile {
     /// Creates a hostile user with this identity.
     pub fn new(identity: Identity) -> Self {
-        Self { identity: Arc::new(identity) }
+        Self {
+            identity: Arc::new(identity),
+        }
     }
 
     fn endpoint(&self) -> Endpoint {
@@ -71,7 +78,11 @@ impl Hostile {
                 let (endpoint, target) = (self.endpoint(), target.clone());
                 dialling.spawn(async move {
                     let asked = MetadataRequest::GetTopology { known: u64::MAX }.into();
-                    endpoint.call(&target, &asked, Duration::from_secs(5)).await.is_ok().then_some(endpoint)
+                    endpoint
+                        .call(&target, &asked, Duration::from_secs(5))
+                        .await
+                        .is_ok()
+                        .then_some(endpoint)
                 });
             }
         }
@@ -86,7 +97,9 @@ impl Hostile {
         let mut held = Held::of(Vec::new());
         if let Ok(connection) = endpoint.connection(target).await {
             for _ in 0..streams {
-                let Ok((mut send, receive)) = connection.open_bi().await else { break };
+                let Ok((mut send, receive)) = connection.open_bi().await else {
+                    break;
+                };
                 let mut claim = (8u32 << 20).to_le_bytes().to_vec();
                 claim.extend_from_slice(&[0; 100]);
                 let _ = send.write_all(&claim).await;
@@ -99,14 +112,18 @@ impl Hostile {
 
     /// Starts puts of maximum-size chunks across a pool's placement groups, and sends none of their data.
     pub async fn announce_chunks(&self, topology: &Topology, pool: PoolId, chunks: u64) -> Held {
-        self.announce(topology, pool, chunks, DataRequest::Put).await
+        self.announce(topology, pool, chunks, DataRequest::Put)
+            .await
     }
 
     /// Like `announce_chunks`, with batches of the maximum size.
     pub async fn announce_batches(&self, topology: &Topology, pool: PoolId, batches: u64) -> Held {
         let batch = |put| {
             DataRequest::PutBatch(vec![
-                PutRequest { length: (MAX_DATA_BYTES / MAX_DATA_ITEMS) as u32, ..put };
+                PutRequest {
+                    length: (MAX_DATA_BYTES / MAX_DATA_ITEMS) as u32,
+                    ..put
+                };
                 MAX_DATA_ITEMS
             ])
         };
@@ -124,8 +141,12 @@ impl Hostile {
         let mut held = Held::of(vec![endpoint.clone()]);
         for n in 0..chunks {
             let chunk = ChunkId::of(&n.to_le_bytes());
-            let Some((_, row)) = topology.row_of(pool, &chunk) else { continue };
-            let Some(node) = topology.node_of(row.slots[0]) else { continue };
+            let Some((_, row)) = topology.row_of(pool, &chunk) else {
+                continue;
+            };
+            let Some(node) = topology.node_of(row.slots[0]) else {
+                continue;
+            };
             let target = Target::data(&node.name, &node.address);
             let put = request(PutRequest {
                 upload: UploadId::new(wmall_runtime::clock::now_ms(), [3; 10]),
@@ -158,7 +179,8 @@ impl Hostile {
             let endpoint = self.endpoint();
             for _ in 0..calls {
                 let asked = endpoint.open(target, request, PATIENCE).await;
-                held._connections.extend(asked.ok().map(|call| Box::new(call) as _));
+                held._connections
+                    .extend(asked.ok().map(|call| Box::new(call) as _));
             }
             held._endpoints.push(endpoint);
         }
@@ -184,7 +206,12 @@ impl Hostile {
                 slot: None,
                 digest: Some([n as u8; 32]),
             });
-            calls.spawn(async move { endpoint.call(&target, &check.into(), PATIENCE).await.is_ok() });
+            calls.spawn(async move {
+                endpoint
+                    .call(&target, &check.into(), PATIENCE)
+                    .await
+                    .is_ok()
+            });
         }
         calls.join_all().await.into_iter().filter(|ok| *ok).count()
     }
@@ -193,7 +220,10 @@ impl Hostile {
     pub fn flood(&self, targets: &[Target], request: &Request, tasks: usize) -> Held {
         let mut held = Held::of(vec![self.endpoint()]);
         for n in 0..tasks {
-            let (endpoint, target) = (held._endpoints[0].clone(), targets[n % targets.len()].clone());
+            let (endpoint, target) = (
+                held._endpoints[0].clone(),
+                targets[n % targets.len()].clone(),
+            );
             let (answered, asked) = (held.answered.clone(), request.clone());
             held._tasks.spawn(async move {
                 loop {

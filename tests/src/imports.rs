@@ -18,13 +18,17 @@ pub fn graph(folder: &Path) -> Graph {
     let mut sources = BTreeMap::new();
     read(folder, &mut Vec::new(), &mut sources);
     let modules: BTreeSet<String> = sources.keys().cloned().collect();
-    let named: BTreeMap<String, Named> =
-        sources.iter().map(|(module, text)| (module.clone(), named(module, text, &modules))).collect();
+    let named: BTreeMap<String, Named> = sources
+        .iter()
+        .map(|(module, text)| (module.clone(), named(module, text, &modules)))
+        .collect();
     let passed: BTreeMap<(String, String), Vec<String>> = named
         .iter()
         .flat_map(|(module, paths)| {
             let on = paths.iter().filter(|(on, _)| *on);
-            on.filter_map(move |(_, path)| Some(((module.clone(), path.last()?.clone()), path.clone())))
+            on.filter_map(move |(_, path)| {
+                Some(((module.clone(), path.last()?.clone()), path.clone()))
+            })
         })
         .collect();
     let imports = |(module, paths): (&String, &Named)| {
@@ -47,26 +51,42 @@ fn read(folder: &Path, at: &mut Vec<String>, sources: &mut BTreeMap<String, Stri
                 read(&path, at, sources);
                 at.pop();
             }
-        } else if let Some(name) =
-            name.strip_suffix(".rs").filter(|name| !["tests", "testing"].contains(name))
+        } else if let Some(name) = name
+            .strip_suffix(".rs")
+            .filter(|name| !["tests", "testing"].contains(name))
         {
             let own = (!["mod", "lib", "main"].contains(&name)).then(|| name.to_string());
             let module: Vec<String> = at.iter().cloned().chain(own).collect();
-            sources.insert(module.join("::"), code(&std::fs::read_to_string(&path).unwrap()));
+            sources.insert(
+                module.join("::"),
+                code(&std::fs::read_to_string(&path).unwrap()),
+            );
         }
     }
 }
 
 /// Strips comments and the trailing test module.
 fn code(text: &str) -> String {
-    let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    text.lines().map(|line| line.split("//").next().unwrap_or_default()).collect::<Vec<_>>().join("\n")
+    let text = text
+        .split("#[cfg(test)]\nmod tests {")
+        .next()
+        .unwrap_or_default();
+    text.lines()
+        .map(|line| line.split("//").next().unwrap_or_default())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Expands a `use` tree into its paths.
 fn spread(tree: &str) -> Vec<String> {
     let Some((before, inside)) = tree.trim().split_once('{') else {
-        return vec![tree.split(" as ").next().unwrap_or_default().trim().to_string()];
+        return vec![
+            tree.split(" as ")
+                .next()
+                .unwrap_or_default()
+                .trim()
+                .to_string(),
+        ];
     };
     let inside = inside.trim_end().strip_suffix('}').unwrap_or(inside);
     let (mut depth, mut start, mut all) = (0, 0, Vec::new());
@@ -77,7 +97,10 @@ fn spread(tree: &str) -> Vec<String> {
             ',' if depth == 0 => {
                 let part = inside[start..at].trim();
                 all.extend(
-                    spread(part).into_iter().filter(|p| !p.is_empty()).map(|p| format!("{before}{p}")),
+                    spread(part)
+                        .into_iter()
+                        .filter(|p| !p.is_empty())
+                        .map(|p| format!("{before}{p}")),
                 );
                 start = at + 1;
             }
@@ -91,28 +114,51 @@ fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
     let (mut all, mut rest) = (Vec::new(), String::new());
     for statement in text.split_inclusive(';') {
         let start = statement.rfind("use ").filter(|at| {
-            let line = statement[..*at].rsplit('\n').next().unwrap_or_default().trim();
+            let line = statement[..*at]
+                .rsplit('\n')
+                .next()
+                .unwrap_or_default()
+                .trim();
             line.is_empty() || line.starts_with("pub")
         });
         let Some(at) = start else {
             rest += statement;
             continue;
         };
-        let on = statement[..at].rsplit('\n').next().is_some_and(|line| line.trim().starts_with("pub"));
+        let on = statement[..at]
+            .rsplit('\n')
+            .next()
+            .is_some_and(|line| line.trim().starts_with("pub"));
         rest += &statement[..at];
-        let tree = statement[at + 4..].trim_end_matches(';').replace(char::is_whitespace, " ");
-        all.extend(spread(&tree).into_iter().filter_map(|p| Some((on, absolute(module, &p, modules)?))));
+        let tree = statement[at + 4..]
+            .trim_end_matches(';')
+            .replace(char::is_whitespace, " ");
+        all.extend(
+            spread(&tree)
+                .into_iter()
+                .filter_map(|p| Some((on, absolute(module, &p, modules)?))),
+        );
     }
     let word = |c: char| !(c.is_alphanumeric() || c == '_' || c == ':');
-    let inline = rest.split(word).filter(|p| p.starts_with("crate::") || p.starts_with("super::"));
+    let inline = rest
+        .split(word)
+        .filter(|p| p.starts_with("crate::") || p.starts_with("super::"));
     all.extend(inline.filter_map(|p| Some((false, absolute(module, p, modules)?))));
     all
 }
 
 /// Resolves a path relative to the crate root. Returns `None` for a path outside the crate.
 fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<String>> {
-    let mut at: Vec<String> = module.split("::").filter(|m| !m.is_empty()).map(String::from).collect();
-    let mut parts = path.split("::").map(str::trim).filter(|p| !p.is_empty()).peekable();
+    let mut at: Vec<String> = module
+        .split("::")
+        .filter(|m| !m.is_empty())
+        .map(String::from)
+        .collect();
+    let mut parts = path
+        .split("::")
+        .map(str::trim)
+        .filter(|p| !p.is_empty())
+        .peekable();
     match *parts.peek()? {
         "crate" => {
             at.clear();
@@ -125,7 +171,12 @@ fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<
             }
         }
         first => {
-            let inside = at.iter().map(String::as_str).chain([first]).collect::<Vec<_>>().join("::");
+            let inside = at
+                .iter()
+                .map(String::as_str)
+                .chain([first])
+                .collect::<Vec<_>>()
+                .join("::");
             modules.get(&inside)?;
         }
     }
@@ -141,9 +192,13 @@ fn home(
     let mut path = path.to_vec();
     // No chain of re-exports is longer than this.
     for _ in 0..8 {
-        let depth = (0..=path.len()).rev().find(|&n| modules.contains(&path[..n].join("::")))?;
+        let depth = (0..=path.len())
+            .rev()
+            .find(|&n| modules.contains(&path[..n].join("::")))?;
         let module = path[..depth].join("::");
-        let on = path.get(depth).and_then(|name| passed.get(&(module.clone(), name.clone())));
+        let on = path
+            .get(depth)
+            .and_then(|name| passed.get(&(module.clone(), name.clone())));
         match on.filter(|to| **to != path) {
             Some(to) => path = to.iter().chain(&path[depth + 1..]).cloned().collect(),
             None => return Some(module),
@@ -165,12 +220,17 @@ pub fn circles(graph: &Graph) -> Vec<BTreeSet<String>> {
         }
         seen
     };
-    let reaches: BTreeMap<&String, BTreeSet<String>> = graph.keys().map(|m| (m, reached(m))).collect();
+    let reaches: BTreeMap<&String, BTreeSet<String>> =
+        graph.keys().map(|m| (m, reached(m))).collect();
     let group = |module: &String| -> BTreeSet<String> {
         let own = &reaches[module];
-        own.iter().filter(|other| reaches.get(other).is_some_and(|r| r.contains(module))).cloned().collect()
+        own.iter()
+            .filter(|other| reaches.get(other).is_some_and(|r| r.contains(module)))
+            .cloned()
+            .collect()
     };
-    let groups: BTreeSet<BTreeSet<String>> = graph.keys().map(group).filter(|g| g.len() > 1).collect();
+    let groups: BTreeSet<BTreeSet<String>> =
+        graph.keys().map(group).filter(|g| g.len() > 1).collect();
     groups.into_iter().collect()
 }
 
@@ -181,9 +241,13 @@ mod tests {
     #[test]
     fn a_circle_is_found_also_through_names_that_are_passed_on() {
         let folder = tempfile::tempdir().unwrap();
-        let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+        let write =
+            |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
         write("lib.rs", "mod a;\nmod b;\nmod c;\npub use b::B;\n");
-        write("a.rs", "use crate::{B, c::C};\npub struct A;\n// use crate::d::D;\n");
+        write(
+            "a.rs",
+            "use crate::{B, c::C};\npub struct A;\n// use crate::d::D;\n",
+        );
         write("b.rs", "use std::fmt;\npub struct B;\n");
         write("c.rs", "pub struct C;\n");
         assert_eq!(circles(&graph(folder.path())), []);

@@ -68,7 +68,9 @@ impl ClusterPermit {
         let (running, ended) = &RUNNING;
         let running = running.lock().unwrap_or_else(PoisonError::into_inner);
         let full = |running: &mut usize| *running >= CLUSTERS;
-        *ended.wait_while(running, full).unwrap_or_else(PoisonError::into_inner) += 1;
+        *ended
+            .wait_while(running, full)
+            .unwrap_or_else(PoisonError::into_inner) += 1;
         Self
     }
 }
@@ -82,29 +84,44 @@ impl Drop for ClusterPermit {
 
 /// Returns the path of the binary under test.
 pub fn binary() -> PathBuf {
-    let path = std::env::var_os("WMALL_BIN").expect("WMALL_BIN is not set; run `make one T=PATTERN`");
+    let path =
+        std::env::var_os("WMALL_BIN").expect("WMALL_BIN is not set; run `make one T=PATTERN`");
     PathBuf::from(path)
 }
 
 /// Runs `wmall` to completion.
 pub fn wmall(args: &[&str]) -> Output {
-    Command::new(binary()).args(args).stdin(Stdio::null()).output().expect("wmall does not start")
+    Command::new(binary())
+        .args(args)
+        .stdin(Stdio::null())
+        .output()
+        .expect("wmall does not start")
 }
 
 /// Sends an HTTP GET and returns the response body.
 pub fn http_get(address: &str, path: &str) -> std::io::Result<String> {
     let text = http_ask(address, path, "", Duration::from_secs(10))?;
-    let body = text.split_once("\r\n\r\n").map(|(_, body)| body.to_string());
+    let body = text
+        .split_once("\r\n\r\n")
+        .map(|(_, body)| body.to_string());
     body.ok_or_else(|| std::io::Error::other(format!("no answer in HTTP: {text}")))
 }
 
 /// Sends an HTTP GET with the extra header `lines`, and returns the raw response.
-pub fn http_ask(address: &str, path: &str, lines: &str, limit: Duration) -> std::io::Result<String> {
+pub fn http_ask(
+    address: &str,
+    path: &str,
+    lines: &str,
+    limit: Duration,
+) -> std::io::Result<String> {
     use std::io::{Read, Write};
     let mut stream = std::net::TcpStream::connect(address)?;
     stream.set_read_timeout(Some(limit))?;
     // HTTP/1.0 avoids chunked encoding.
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: {address}\r\n{lines}\r\n")?;
+    write!(
+        stream,
+        "GET {path} HTTP/1.0\r\nHost: {address}\r\n{lines}\r\n"
+    )?;
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
     Ok(text)
@@ -112,7 +129,9 @@ pub fn http_ask(address: &str, path: &str, lines: &str, limit: Duration) -> std:
 
 /// Sleeps between two polls. A long wait polls less often, because each poll may start a process.
 fn pause(start: Instant) {
-    std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(250)));
+    std::thread::sleep(
+        (start.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(250)),
+    );
 }
 
 /// Polls `condition` until it holds. Panics after `limit`.
@@ -141,15 +160,26 @@ pub struct Failed {
 impl Failed {
     fn of(output: Output, args: &[&str]) -> Self {
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(!output.status.success(), "wmall {args:?} succeeded: {stdout}");
+        assert!(
+            !output.status.success(),
+            "wmall {args:?} succeeded: {stdout}"
+        );
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        Self { exit: output.status.code().unwrap_or(-1), stdout, stderr }
+        Self {
+            exit: output.status.code().unwrap_or(-1),
+            stdout,
+            stderr,
+        }
     }
 
     /// Asserts the exit code and the stable error code.
     pub fn expect(&self, exit: i32, code: &str) -> &Self {
         assert_eq!(self.exit, exit, "{}", self.stderr);
-        assert!(self.stderr.contains(&format!("error[{code}]")), "not {code}: {}", self.stderr);
+        assert!(
+            self.stderr.contains(&format!("error[{code}]")),
+            "not {code}: {}",
+            self.stderr
+        );
         self
     }
 }
@@ -161,7 +191,11 @@ pub fn wmall_fails(args: &[&str]) -> Failed {
 
 /// Returns a section of a configuration, creating it if needed: generated files omit default settings.
 pub fn section<'a>(config: &'a mut toml::Table, name: &str) -> &'a mut toml::Table {
-    config.entry(name).or_insert_with(|| toml::Table::new().into()).as_table_mut().unwrap()
+    config
+        .entry(name)
+        .or_insert_with(|| toml::Table::new().into())
+        .as_table_mut()
+        .unwrap()
 }
 
 /// A devnet of child processes. It is torn down when the test ends, even on failure.
@@ -176,10 +210,23 @@ impl Cluster {
     /// configuration.
     pub fn user(&self, role: &str, name: &str, scopes: &[&str]) -> String {
         let mut create = vec!["node", "token", "create", "--role", role, "--name", name];
-        scopes.iter().for_each(|scope| create.extend(["--scope", scope]));
+        scopes
+            .iter()
+            .for_each(|scope| create.extend(["--scope", scope]));
         let (token, dir) = (self.run(&create), self.path(name));
-        let joined = wmall(&["user", "init", "--join", token.lines().last().unwrap(), "--dir", &dir]);
-        assert!(joined.status.success(), "{}", String::from_utf8_lossy(&joined.stderr));
+        let joined = wmall(&[
+            "user",
+            "init",
+            "--join",
+            token.lines().last().unwrap(),
+            "--dir",
+            &dir,
+        ]);
+        assert!(
+            joined.status.success(),
+            "{}",
+            String::from_utf8_lossy(&joined.stderr)
+        );
         format!("{dir}/client.toml")
     }
 
@@ -196,8 +243,10 @@ impl Cluster {
 
     /// Like `up_with`, and sets these environment variables for all of the cluster's processes.
     pub fn up_in(environment: &[(&str, &str)], options: &[&str]) -> Self {
-        let data =
-            options.iter().position(|o| *o == "--data").and_then(|at| options[at + 1].parse::<u32>().ok());
+        let data = options
+            .iter()
+            .position(|o| *o == "--data")
+            .and_then(|at| options[at + 1].parse::<u32>().ok());
         let mut options = options.to_vec();
         if !options.contains(&"--scheme") && data.unwrap_or(5) >= 3 {
             options.extend(["--scheme", "3x"]);
@@ -213,7 +262,10 @@ impl Cluster {
     /// Like `up_exactly`, with another `wmall`. A node that is restarted runs the binary under test.
     pub fn up_by(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
         let place = ClusterPermit::take();
-        let cluster = Self { dir: tempfile::tempdir().unwrap(), _place: place };
+        let cluster = Self {
+            dir: tempfile::tempdir().unwrap(),
+            _place: place,
+        };
         let mut command = Command::new(program);
         command
             .args(["devnet", "up", "--detach", "--dir", &cluster.net()])
@@ -221,7 +273,11 @@ impl Cluster {
             .envs(environment.iter().copied())
             .stdin(Stdio::null());
         let output = command.output().expect("wmall does not start");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         cluster.link_party_keys();
         cluster
     }
@@ -253,7 +309,10 @@ impl Cluster {
         let config = std::fs::read_to_string(self.config()).unwrap();
         let folder = self.folder().join(identity).display().to_string();
         let name = format!("{}.toml", identity.replace('/', "-"));
-        self.write(&name, config.replace("identities/admin", &folder).as_bytes())
+        self.write(
+            &name,
+            config.replace("identities/admin", &folder).as_bytes(),
+        )
     }
 
     /// Returns the path of the admin's client configuration.
@@ -269,8 +328,12 @@ impl Cluster {
     pub fn run(&self, args: &[&str]) -> String {
         let config = self.signer_config(args);
         let output = wmall(&self.args(&config, args));
-        let [stdout, stderr] = [&output.stdout, &output.stderr].map(|out| String::from_utf8_lossy(out));
-        assert!(output.status.success(), "wmall {args:?} failed: {stderr}{stdout}");
+        let [stdout, stderr] =
+            [&output.stdout, &output.stderr].map(|out| String::from_utf8_lossy(out));
+        assert!(
+            output.status.success(),
+            "wmall {args:?} failed: {stderr}{stdout}"
+        );
         stdout.into_owned()
     }
 
@@ -286,7 +349,8 @@ impl Cluster {
     /// Runs a command and parses the JSON on its stdout.
     pub fn json(&self, args: &[&str]) -> Value {
         let text = self.run(&[&["-o", "json"], args].concat());
-        let answer = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{args:?}: {e}: {text}"));
+        let answer =
+            serde_json::from_str(&text).unwrap_or_else(|e| panic!("{args:?}: {e}: {text}"));
         schemas::check(args, &answer);
         answer
     }
@@ -312,17 +376,31 @@ impl Cluster {
     /// output.
     pub fn at_a_terminal(&self, args: &[&str], answer: &str) -> (i32, String) {
         let config = self.signer_config(args);
-        let line: Vec<String> = self.args(&config, args).iter().map(|arg| format!("'{arg}'")).collect();
+        let line: Vec<String> = self
+            .args(&config, args)
+            .iter()
+            .map(|arg| format!("'{arg}'"))
+            .collect();
         let mut command = Command::new("script");
         let size = "stty rows 50 cols 160";
-        command.args(["-qec", &format!("{size}; '{}' {}", binary().display(), line.join(" ")), "/dev/null"]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.args([
+            "-qec",
+            &format!("{size}; '{}' {}", binary().display(), line.join(" ")),
+            "/dev/null",
+        ]);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
         let mut child = command.spawn().expect("script, of the package bsdutils");
         let mut stdin = child.stdin.take().unwrap();
         std::io::Write::write_all(&mut stdin, format!("{answer}\n").as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
         drop(stdin);
-        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stdout).into_owned())
+        (
+            output.status.code().unwrap_or(-1),
+            String::from_utf8_lossy(&output.stdout).into_owned(),
+        )
     }
 
     /// Starts a command without waiting for it.
@@ -330,7 +408,11 @@ impl Cluster {
         let config = self.signer_config(args);
         let mut command = Command::new(binary());
         command.args(self.args(&config, args)).stdin(Stdio::null());
-        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+        command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
     }
 
     /// Stores a file and returns its CID: the last line of stdout.
@@ -356,7 +438,10 @@ impl Cluster {
         static GETS: AtomicU64 = AtomicU64::new(0);
         let out = self.path(&format!("out-{}", GETS.fetch_add(1, Ordering::Relaxed)));
         self.run(&["get", source, "-O", &out]);
-        assert!(std::fs::read(&out).unwrap() == expected, "{source} came back changed");
+        assert!(
+            std::fs::read(&out).unwrap() == expected,
+            "{source} came back changed"
+        );
         std::fs::remove_file(out).unwrap();
     }
 
@@ -365,19 +450,29 @@ impl Cluster {
         let before = self.standing();
         let failed = self.fails(args);
         failed.expect(exit, code);
-        assert_eq!(self.standing(), before, "{args:?} was refused and changed something");
+        assert_eq!(
+            self.standing(),
+            before,
+            "{args:?} was refused and changed something"
+        );
         failed
     }
 
     /// Returns the state that operators control. Excludes slot placement, which may change for other reasons.
     fn standing(&self) -> Vec<Value> {
-        let fields = |of: &Value, told: &[&str]| told.iter().map(|t| of[t].clone()).collect::<Value>();
+        let fields =
+            |of: &Value, told: &[&str]| told.iter().map(|t| of[t].clone()).collect::<Value>();
         let each = |list: &Value, told: &[&str]| {
-            list.as_array().unwrap().iter().map(|item| fields(item, told)).collect::<Value>()
+            list.as_array()
+                .unwrap()
+                .iter()
+                .map(|item| fields(item, told))
+                .collect::<Value>()
         };
         let status = self.json(&["status"]);
         let nodes = status["nodes"].as_array().unwrap().iter();
-        let disks = nodes.map(|n| each(&n["disks"], &["name", "weight", "draining", "quarantined"]));
+        let disks =
+            nodes.map(|n| each(&n["disks"], &["name", "weight", "draining", "quarantined"]));
         let layout = self.json(&["layout", "show"]);
         vec![
             each(&status["nodes"], &["name", "maintenance_until_ms"]),
@@ -396,7 +491,14 @@ impl Cluster {
             self.assert_content(cid, content);
             let deep = self.json(&["verify", cid, "--deep"]);
             assert!(
-                ["pieces_bad", "pieces_unasked", "pieces_absent", "unreadable"].iter().all(|n| deep[n] == 0),
+                [
+                    "pieces_bad",
+                    "pieces_unasked",
+                    "pieces_absent",
+                    "unreadable"
+                ]
+                .iter()
+                .all(|n| deep[n] == 0),
                 "{deep}; {}",
                 self.json(&["events"])
             );
@@ -414,7 +516,10 @@ impl Cluster {
 
     /// Returns the path of a node's configuration.
     pub fn node_config(&self, node: &str) -> PathBuf {
-        self.folder().join("nodes").join(node).join(format!("{}.toml", role_of(node)))
+        self.folder()
+            .join("nodes")
+            .join(node)
+            .join(format!("{}.toml", role_of(node)))
     }
 
     /// Stops a node, changes its configuration, and starts it again.
@@ -447,12 +552,20 @@ impl Cluster {
         self.devnet("stop", node, &[]);
         std::fs::write(&path, config.to_string()).unwrap();
         let made = wmall(&["--config", &path.display().to_string(), "data-node", "init"]);
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         self.devnet("start", node, &[]);
         self.wait_status("the new disk is there", Duration::from_secs(30), |s| {
             let nodes = s["nodes"].as_array().unwrap();
-            let disks = nodes.iter().find(|n| n["name"] == node).unwrap()["disks"].as_array().unwrap();
-            disks.iter().any(|d| d["name"] == name && d["writable"] == true)
+            let disks = nodes.iter().find(|n| n["name"] == node).unwrap()["disks"]
+                .as_array()
+                .unwrap();
+            disks
+                .iter()
+                .any(|d| d["name"] == name && d["writable"] == true)
         });
     }
 
@@ -464,21 +577,32 @@ impl Cluster {
     /// Reads a metric from a node's operations endpoint. `name` includes any labels, in braces.
     pub fn metric(&self, node: &str, name: &str) -> u64 {
         let text = http_get(&self.ops(node), "/metrics").unwrap();
-        let line = text.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(' '));
-        line.unwrap_or_else(|| panic!("{node} has no {name}")).trim().parse::<f64>().unwrap() as u64
+        let line = text
+            .lines()
+            .find_map(|l| l.strip_prefix(name)?.strip_prefix(' '));
+        line.unwrap_or_else(|| panic!("{node} has no {name}"))
+            .trim()
+            .parse::<f64>()
+            .unwrap() as u64
     }
 
     /// Returns how many calls of one kind all nodes have served successfully.
     pub fn calls(&self, kind: &str) -> u64 {
         let name = format!("wmall_calls_total{{call=\"{kind}\",outcome=\"ok\"}}");
-        self.nodes().iter().map(|node| self.metric(node, &name)).sum()
+        self.nodes()
+            .iter()
+            .map(|node| self.metric(node, &name))
+            .sum()
     }
 
     /// Returns the name of the metadata leader.
     pub fn leader(&self) -> String {
         let status = self.json(&["status"]);
         let members = status["members"].as_array().unwrap();
-        let leader = members.iter().find(|m| m["leader"] == true).expect("a leader");
+        let leader = members
+            .iter()
+            .find(|m| m["leader"] == true)
+            .expect("a leader");
         leader["name"].as_str().unwrap().to_string()
     }
 
@@ -493,7 +617,9 @@ impl Cluster {
         assert!(!before.is_null(), "the status names the lives of disks");
         self.devnet("kill", node, &[]);
         self.devnet("start", node, &["--wipe"]);
-        self.wait_status("the wiped disk is known", Duration::from_secs(30), |s| disk(s) != before);
+        self.wait_status("the wiped disk is known", Duration::from_secs(30), |s| {
+            disk(s) != before
+        });
     }
 
     /// Waits until the cluster status satisfies `condition`.
@@ -517,14 +643,20 @@ impl Cluster {
             if !answer.is_null() && condition(&answer) {
                 return;
             }
-            assert!(is_in_time, "not within {limit:?}: {what}; the last answer: {answer}");
+            assert!(
+                is_in_time,
+                "not within {limit:?}: {what}; the last answer: {answer}"
+            );
             pause(start);
         }
     }
 
     /// Returns the last lines of each node's log. Never panics, since it runs while a test is failing.
     fn logs(&self) -> String {
-        let entries = std::fs::read_dir(self.folder().join("logs")).into_iter().flatten().flatten();
+        let entries = std::fs::read_dir(self.folder().join("logs"))
+            .into_iter()
+            .flatten()
+            .flatten();
         let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
         paths.sort();
         let mut text = String::new();
@@ -547,7 +679,10 @@ impl Drop for Cluster {
         }
         let output = wmall(&["devnet", "down", "--dir", &net]);
         if !output.status.success() && !std::thread::panicking() {
-            panic!("devnet down failed: {}", String::from_utf8_lossy(&output.stderr));
+            panic!(
+                "devnet down failed: {}",
+                String::from_utf8_lossy(&output.stderr)
+            );
         }
     }
 }
@@ -558,9 +693,15 @@ pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Optio
     let mut args = vec!["--config", config, "meta", "snapshot", "restore", snapshot];
     args.extend(life.iter().flat_map(|life| ["--life", life]));
     let restored = wmall(&args);
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+    assert!(
+        restored.status.success(),
+        "{}",
+        String::from_utf8_lossy(&restored.stderr)
+    );
     let told = String::from_utf8_lossy(&restored.stdout).into_owned();
-    told.lines().find_map(|line| line.split_once("--life ")).map(|(_, life)| life.trim().to_string())
+    told.lines()
+        .find_map(|line| line.split_once("--life "))
+        .map(|(_, life)| life.trim().to_string())
 }
 
 /// Returns deterministic, incompressible pseudo-random bytes.
@@ -579,7 +720,9 @@ pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
 
 /// Returns the output of `seq LAST`.
 pub fn numbers(last: u32) -> Vec<u8> {
-    (1..=last).flat_map(|number| format!("{number}\n").into_bytes()).collect()
+    (1..=last)
+        .flat_map(|number| format!("{number}\n").into_bytes())
+        .collect()
 }
 
 /// Returns the root directory of the repository.

@@ -41,40 +41,64 @@ impl Namespaces {
     /// Creates the network and the cluster, starts all nodes, and creates a `3x` pool.
     pub fn up() -> Self {
         let (folder, bridge) = (tempfile::tempdir().unwrap(), Bridge::up(MEMBERS));
-        let mut cluster = Self { folder, bridge, nodes: Vec::new(), last_id: MEMBERS as u64 };
+        let mut cluster = Self {
+            folder,
+            bridge,
+            nodes: Vec::new(),
+            last_id: MEMBERS as u64,
+        };
         cluster.make_nodes();
         for i in 0..cluster.nodes.len() {
             let name = cluster.nodes[i].0.clone();
             cluster.start(&name);
         }
-        wait_until("every data node is heard of", Duration::from_secs(60), || {
-            cluster.status().is_some_and(|status| {
-                let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
-                nodes.iter().filter(|n| n["silent_ms"].is_number()).count() == DATA
-            })
-        });
+        wait_until(
+            "every data node is heard of",
+            Duration::from_secs(60),
+            || {
+                cluster.status().is_some_and(|status| {
+                    let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
+                    nodes.iter().filter(|n| n["silent_ms"].is_number()).count() == DATA
+                })
+            },
+        );
         cluster.command(&["pool", "create", "3x", "--scheme", "3x"]);
         cluster
     }
 
     fn make_nodes(&mut self) {
         let net = self.root().display().to_string();
-        let mut args: Vec<String> =
-            ["cluster", "init", "--dir", &net, "--disk-bytes", "1G"].map(String::from).into();
+        let mut args: Vec<String> = ["cluster", "init", "--dir", &net, "--disk-bytes", "1G"]
+            .map(String::from)
+            .into();
         for i in 1..=MEMBERS {
-            args.extend(["--metadata".into(), format!("metadata-{i}={}:7400", self.bridge.v4(10 + i))]);
+            args.extend([
+                "--metadata".into(),
+                format!("metadata-{i}={}:7400", self.bridge.v4(10 + i)),
+            ]);
             self.nodes.push((format!("metadata-{i}"), None));
         }
         for i in 1..=DATA {
-            args.extend(["--data".into(), format!("data-{i}={}:{}@zone-{i}", self.bridge.v4(1), 7500 + i)]);
+            args.extend([
+                "--data".into(),
+                format!("data-{i}={}:{}@zone-{i}", self.bridge.v4(1), 7500 + i),
+            ]);
             self.nodes.push((format!("data-{i}"), None));
         }
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         let made = wmall(&args);
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         for (name, _) in &self.nodes {
             let made = wmall(&["--config", &self.config_of(name), role_of(name), "init"]);
-            assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+            assert!(
+                made.status.success(),
+                "{}",
+                String::from_utf8_lossy(&made.stderr)
+            );
         }
     }
 
@@ -83,7 +107,12 @@ impl Namespaces {
     }
 
     fn config_of(&self, name: &str) -> String {
-        self.root().join("nodes").join(name).join(format!("{}.toml", role_of(name))).display().to_string()
+        self.root()
+            .join("nodes")
+            .join(name)
+            .join(format!("{}.toml", role_of(name)))
+            .display()
+            .to_string()
     }
 
     /// Returns the path of the client configuration.
@@ -95,12 +124,25 @@ impl Namespaces {
     pub fn command(&self, args: &[&str]) {
         let config = self.config().display().to_string();
         let output = wmall(&[&["--config", &config, "-q"], args].concat());
-        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 
     fn status(&self) -> Option<Value> {
         let config = self.config().display().to_string();
-        let output = wmall(&["--config", &config, "-q", "-o", "json", "--timeout", "5s", "status"]);
+        let output = wmall(&[
+            "--config",
+            &config,
+            "-q",
+            "-o",
+            "json",
+            "--timeout",
+            "5s",
+            "status",
+        ]);
         serde_json::from_slice(&output.stdout).ok()
     }
 
@@ -121,12 +163,18 @@ impl Namespaces {
     /// Starts a node's process.
     pub fn start(&mut self, name: &str) {
         let config = self.config_of(name);
-        let log = std::fs::File::options().create(true).append(true).open(self.log(name)).unwrap();
+        let log = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.log(name))
+            .unwrap();
         let mut command = match member(name) {
             Some(i) => self.bridge.command(i, binary()),
             None => Command::new(binary()),
         };
-        command.args(["--config", &config, role_of(name), "run"]).stdin(Stdio::null());
+        command
+            .args(["--config", &config, role_of(name), "run"])
+            .stdin(Stdio::null());
         command.stdout(log.try_clone().unwrap()).stderr(log);
         let child = command.spawn().unwrap();
         self.nodes.iter_mut().find(|(n, _)| n == name).unwrap().1 = Some(child);
@@ -135,7 +183,10 @@ impl Namespaces {
     /// Sends a signal to a node's process.
     pub fn signal(&self, name: &str, signal: Signal) {
         let (_, child) = self.nodes.iter().find(|(n, _)| n == name).unwrap();
-        let pid = child.as_ref().and_then(|c| Pid::from_raw(c.id() as i32)).unwrap();
+        let pid = child
+            .as_ref()
+            .and_then(|c| Pid::from_raw(c.id() as i32))
+            .unwrap();
         kill_process(pid, signal).unwrap();
     }
 
@@ -150,7 +201,9 @@ impl Namespaces {
     /// Returns whether a node's process is running.
     pub fn runs(&mut self, name: &str) -> bool {
         let (_, child) = self.nodes.iter_mut().find(|(n, _)| n == name).unwrap();
-        child.as_mut().is_some_and(|child| child.try_wait().unwrap().is_none())
+        child
+            .as_mut()
+            .is_some_and(|child| child.try_wait().unwrap().is_none())
     }
 
     /// Returns the path of a node's log.
@@ -166,7 +219,10 @@ impl Namespaces {
         let members = config["members"].as_array_mut().unwrap().iter_mut();
         let mut members = members.filter_map(toml::Value::as_table_mut);
         let own = members.find(|m| m["name"].as_str() == Some(name)).unwrap();
-        let (old, address) = (own["id"].as_integer().unwrap(), own["address"].as_str().unwrap().to_string());
+        let (old, address) = (
+            own["id"].as_integer().unwrap(),
+            own["address"].as_str().unwrap().to_string(),
+        );
         self.last_id += 1;
         let id = self.last_id.to_string();
         own.insert("id".into(), (self.last_id as i64).into());
@@ -177,9 +233,20 @@ impl Namespaces {
         std::fs::remove_dir_all(std::path::Path::new(&path).with_file_name("data")).unwrap();
         std::fs::write(&path, config.to_string()).unwrap();
         let made = wmall(&["--config", &path, role_of(name), "init"]);
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         self.start(name);
-        self.command(&["meta", "member", "add", &format!("{name}={address}"), "--id", &id]);
+        self.command(&[
+            "meta",
+            "member",
+            "add",
+            &format!("{name}={address}"),
+            "--id",
+            &id,
+        ]);
     }
 
     /// Partitions a metadata node.

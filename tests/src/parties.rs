@@ -9,7 +9,14 @@ use crate::Cluster;
 impl Cluster {
     /// Lets tests name the devnet's keys as on a plain devnet.
     pub(crate) fn link_party_keys(&self) {
-        for party in self.folder().join("parties").read_dir().into_iter().flatten().flatten() {
+        for party in self
+            .folder()
+            .join("parties")
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
             let accounts = self.folder().join("accounts");
             std::fs::create_dir_all(&accounts).unwrap();
             std::os::unix::fs::symlink(
@@ -24,17 +31,39 @@ impl Cluster {
     pub fn signer_config(&self, args: &[&str]) -> String {
         static ADDING: Mutex<()> = Mutex::new(());
         let parties = self.folder().join("parties");
-        let file = args.iter().skip_while(|arg| **arg != "--key").nth(1).filter(|_| parties.exists());
-        let Some((file, key)) = file.and_then(|file| Some((file, KeyFile::load(file.as_ref()).ok()?))) else {
+        let file = args
+            .iter()
+            .skip_while(|arg| **arg != "--key")
+            .nth(1)
+            .filter(|_| parties.exists());
+        let Some((file, key)) =
+            file.and_then(|file| Some((file, KeyFile::load(file.as_ref()).ok()?)))
+        else {
             return self.config();
         };
         let name = format!("{:.24}", key.account().address());
         let config = parties.join(&name).join("client.toml");
         let _turn = ADDING.lock().unwrap();
         if !config.exists() {
-            let is_staff = ["till", "finance", "arbiter", "operator"].iter().any(|role| file.contains(role));
+            let is_staff = ["till", "finance", "arbiter", "operator"]
+                .iter()
+                .any(|role| file.contains(role));
             let role: &[&str] = if is_staff { &["--staff"] } else { &[] };
-            self.run(&[&["devnet", "party", &name, "--dir", &self.net(), "--account", file], role].concat());
+            self.run(
+                &[
+                    &[
+                        "devnet",
+                        "party",
+                        &name,
+                        "--dir",
+                        &self.net(),
+                        "--account",
+                        file,
+                    ],
+                    role,
+                ]
+                .concat(),
+            );
         }
         config.display().to_string()
     }

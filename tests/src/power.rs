@@ -11,12 +11,22 @@ use crate::wait_until;
 
 /// Returns whether this process runs as root. If not, prints a notice and the calling test skips itself.
 pub fn is_root() -> bool {
-    crate::skip::unless(rustix::process::geteuid().is_root(), "mounts and network namespaces need root")
+    crate::skip::unless(
+        rustix::process::geteuid().is_root(),
+        "mounts and network namespaces need root",
+    )
 }
 
 fn run(program: &str, args: &[&str]) {
-    let output = Command::new(program).args(args).output().unwrap_or_else(|e| panic!("{program}: {e}"));
-    assert!(output.status.success(), "{program} {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new(program)
+        .args(args)
+        .output()
+        .unwrap_or_else(|e| panic!("{program}: {e}"));
+    assert!(
+        output.status.success(),
+        "{program} {args:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// A private ext4 file system, unmounted on drop.
@@ -44,19 +54,35 @@ impl LoopDisk {
     }
 
     fn make(mib: u64, really: Option<u64>, features: &str) -> Self {
-        let disk = Self { folder: tempfile::tempdir().unwrap(), small: really.is_some() };
+        let disk = Self {
+            folder: tempfile::tempdir().unwrap(),
+            small: really.is_some(),
+        };
         for part in ["below", "mnt"] {
             std::fs::create_dir(disk.folder.path().join(part)).unwrap();
         }
         if let Some(really) = really {
             let size = format!("size={really}m");
-            run("mount", &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.below()]);
+            run(
+                "mount",
+                &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.below()],
+            );
         }
-        File::create(disk.image()).unwrap().set_len(mib << 20).unwrap();
+        File::create(disk.image())
+            .unwrap()
+            .set_len(mib << 20)
+            .unwrap();
         // Disable lazy initialisation, so that the kernel writes nothing in the background.
         run(
             "mkfs.ext4",
-            &["-q", "-O", features, "-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard", &disk.image()],
+            &[
+                "-q",
+                "-O",
+                features,
+                "-E",
+                "lazy_itable_init=0,lazy_journal_init=0,nodiscard",
+                &disk.image(),
+            ],
         );
         disk.mount();
         disk
@@ -76,7 +102,15 @@ impl LoopDisk {
     }
 
     fn mount(&self) {
-        run("mount", &["-o", "loop", &self.image(), &self.path().display().to_string()]);
+        run(
+            "mount",
+            &[
+                "-o",
+                "loop",
+                &self.image(),
+                &self.path().display().to_string(),
+            ],
+        );
     }
 
     /// Cuts the power: nothing more reaches the image, and every write fails.
@@ -92,21 +126,35 @@ impl LoopDisk {
     pub fn restore(&self) {
         // Retry, because a closed file can still be open in a child forked by a test on another thread, which
         // holds copies of all descriptors until its `exec`.
-        wait_until("the file system is unmounted", Duration::from_secs(20), || {
-            Command::new("umount").arg(self.path()).status().unwrap().success()
-        });
+        wait_until(
+            "the file system is unmounted",
+            Duration::from_secs(20),
+            || {
+                Command::new("umount")
+                    .arg(self.path())
+                    .status()
+                    .unwrap()
+                    .success()
+            },
+        );
         self.mount();
     }
 
     /// Resizes the backing storage of a thin-provisioned file system to `mib` MiB.
     pub fn thicken(&self, mib: u64) {
-        run("mount", &["-o", &format!("remount,size={mib}m"), &self.below()]);
+        run(
+            "mount",
+            &["-o", &format!("remount,size={mib}m"), &self.below()],
+        );
     }
 }
 
 impl Drop for LoopDisk {
     fn drop(&mut self) {
-        for (path, mounted) in [(self.path().display().to_string(), true), (self.below(), self.small)] {
+        for (path, mounted) in [
+            (self.path().display().to_string(), true),
+            (self.below(), self.small),
+        ] {
             if mounted {
                 let _ = Command::new("umount").args(["-l", &path]).output();
             }

@@ -21,12 +21,18 @@ impl Cluster {
 
     /// Returns one node's entry from `processes`.
     pub fn process(&self, node: &str) -> Value {
-        self.processes().into_iter().find(|n| n["name"] == node).unwrap()
+        self.processes()
+            .into_iter()
+            .find(|n| n["name"] == node)
+            .unwrap()
     }
 
     /// Returns the names of all nodes, metadata nodes first.
     pub fn nodes(&self) -> Vec<String> {
-        self.processes().iter().map(|n| n["name"].as_str().unwrap().to_string()).collect()
+        self.processes()
+            .iter()
+            .map(|n| n["name"].as_str().unwrap().to_string())
+            .collect()
     }
 
     /// Returns a node's listen address.

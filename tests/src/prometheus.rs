@@ -39,9 +39,19 @@ impl Prometheus {
         let folder = cluster.folder().join("scraped");
         std::fs::create_dir(&folder).unwrap();
         let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
-        let at_once = text.lines().filter(|line| !line.trim_start().starts_with("for:"));
-        std::fs::write(folder.join("rules.yml"), at_once.collect::<Vec<_>>().join("\n")).unwrap();
-        let targets: Vec<String> = cluster.nodes().iter().map(|node| cluster.ops(node)).collect();
+        let at_once = text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with("for:"));
+        std::fs::write(
+            folder.join("rules.yml"),
+            at_once.collect::<Vec<_>>().join("\n"),
+        )
+        .unwrap();
+        let targets: Vec<String> = cluster
+            .nodes()
+            .iter()
+            .map(|node| cluster.ops(node))
+            .collect();
         let alerts = wmall_runtime::ports::free().unwrap().to_string();
         let config = format!(
             "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
@@ -55,20 +65,33 @@ impl Prometheus {
         let address = wmall_runtime::ports::free().unwrap().to_string();
         let process = Command::new("prometheus")
             .arg(format!("--config.file={}", path.display()))
-            .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
+            .arg(format!(
+                "--storage.tsdb.path={}",
+                folder.join("data").display()
+            ))
             .arg(format!("--web.listen-address={address}"))
             .stderr(Stdio::null())
             .spawn()
             .expect("no prometheus; `make test-tools` installs it");
         let manager = Command::new("prometheus-alertmanager")
-            .arg(format!("--config.file={}", rules().join("alertmanager.yml").display()))
-            .arg(format!("--storage.path={}", folder.join("alerts").display()))
+            .arg(format!(
+                "--config.file={}",
+                rules().join("alertmanager.yml").display()
+            ))
+            .arg(format!(
+                "--storage.path={}",
+                folder.join("alerts").display()
+            ))
             .arg(format!("--web.listen-address={alerts}"))
             .arg("--cluster.listen-address=")
             .stderr(Stdio::null())
             .spawn()
             .expect("no prometheus-alertmanager; `make test-tools` installs it");
-        let prometheus = Self { processes: [process, manager], address, alerts };
+        let prometheus = Self {
+            processes: [process, manager],
+            address,
+            alerts,
+        };
         wait_until("Prometheus scrapes all", LONG, || {
             prometheus.value("sum(up)") == Some(cluster.nodes().len() as f64)
         });
@@ -83,7 +106,10 @@ impl Prometheus {
 
     /// Evaluates an expression that yields at most one series, and returns its value.
     pub fn value(&self, expression: &str) -> Option<f64> {
-        let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        let encoded: String = expression
+            .bytes()
+            .map(|byte| format!("%{byte:02x}"))
+            .collect();
         let found = self.get(&format!("/api/v1/query?query={encoded}"))["result"].clone();
         let found = found.as_array().cloned().unwrap_or_default();
         assert!(found.len() < 2, "{expression} has {} series", found.len());
@@ -92,17 +118,29 @@ impl Prometheus {
 
     /// Returns the series of an expression over the last `seconds` seconds, or at this instant if that is 0.
     pub fn series(&self, expression: &str, seconds: u64) -> Vec<Value> {
-        let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        let encoded: String = expression
+            .bytes()
+            .map(|byte| format!("%{byte:02x}"))
+            .collect();
         let now = wmall_runtime::clock::now_ms() as f64 / 1e3;
         let range = format!("start={}&end={now}&step=1", now - seconds as f64);
         let found = self.get(&format!("/api/v1/query_range?query={encoded}&{range}"));
-        found["result"].as_array().unwrap_or_else(|| panic!("Prometheus rejects {expression}")).clone()
+        found["result"]
+            .as_array()
+            .unwrap_or_else(|| panic!("Prometheus rejects {expression}"))
+            .clone()
     }
 
     /// Returns the names of the firing alerts, and the `code` labels of those based on health findings.
     pub fn firing(&self) -> BTreeSet<String> {
         let alerts = self.get("/api/v1/alerts")["alerts"].clone();
-        names_of(alerts.as_array().into_iter().flatten().filter(|alert| alert["state"] == "firing"))
+        names_of(
+            alerts
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(|alert| alert["state"] == "firing"),
+        )
     }
 
     /// Returns the names and codes of the alerts that Alertmanager would send: active, not inhibited or
@@ -116,14 +154,17 @@ impl Prometheus {
 
     /// Waits until Alertmanager would send the alert `name` or, if `is_told` is false, no longer would.
     pub fn wait_told(&self, name: &str, is_told: bool) {
-        wait_until(&format!("{name} is told: {is_told}"), LONG, || self.told().contains(name) == is_told);
+        wait_until(&format!("{name} is told: {is_told}"), LONG, || {
+            self.told().contains(name) == is_told
+        });
     }
 }
 
 fn names_of<'a>(alerts: impl Iterator<Item = &'a Value>) -> BTreeSet<String> {
     let names = alerts.flat_map(|alert| {
         let labels = &alert["labels"];
-        [&labels["alertname"], &labels["code"]].map(|name| name.as_str().unwrap_or_default().to_string())
+        [&labels["alertname"], &labels["code"]]
+            .map(|name| name.as_str().unwrap_or_default().to_string())
     });
     names.filter(|name| !name.is_empty()).collect()
 }

@@ -18,12 +18,25 @@ pub struct Reader {
 impl Reader {
     /// Signs in with a link from `wmall dashboard`.
     pub fn sign_in(link: &str) -> Self {
-        let (address, path) = link.strip_prefix("http://").unwrap().split_once('/').unwrap();
-        let stranger = Self { address: address.into(), cookie: String::new() };
+        let (address, path) = link
+            .strip_prefix("http://")
+            .unwrap()
+            .split_once('/')
+            .unwrap();
+        let stranger = Self {
+            address: address.into(),
+            cookie: String::new(),
+        };
         let (status, answer) = stranger.get(&format!("/{path}"));
         assert_eq!(status, 303, "{answer}");
-        let cookie = answer.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
-        assert!(cookie.contains("HttpOnly") && cookie.contains("SameSite=Lax"), "{cookie}");
+        let cookie = answer
+            .lines()
+            .find_map(|line| line.strip_prefix("set-cookie: "))
+            .unwrap();
+        assert!(
+            cookie.contains("HttpOnly") && cookie.contains("SameSite=Lax"),
+            "{cookie}"
+        );
         let cookie = cookie.split(';').next().unwrap().to_string();
         Self { cookie, ..stranger }
     }

@@ -56,8 +56,14 @@ impl Reply {
         let body = bytes.split_off(at.unwrap_or_else(|| panic!("no response: {ended:?}")) + 4);
         let head = String::from_utf8_lossy(&bytes);
         let headers = head.lines().filter_map(|line| line.split_once(": "));
-        let headers = headers.map(|(name, value)| (name.to_lowercase(), value.into())).collect();
-        Self { status: head[9..12].parse().unwrap(), headers, body }
+        let headers = headers
+            .map(|(name, value)| (name.to_lowercase(), value.into()))
+            .collect();
+        Self {
+            status: head[9..12].parse().unwrap(),
+            headers,
+            body,
+        }
     }
 
     /// Returns a header, or an empty string.
@@ -73,7 +79,11 @@ impl Reply {
     /// Returns the content of every XML element with this name.
     pub fn all(&self, element: &str) -> Vec<String> {
         let (open, close) = (format!("<{element}>"), format!("</{element}>"));
-        self.text().split(&open).skip(1).map(|rest| rest.split(&close).next().unwrap().into()).collect()
+        self.text()
+            .split(&open)
+            .skip(1)
+            .map(|rest| rest.split(&close).next().unwrap().into())
+            .collect()
     }
 
     /// Asserts the status code.
@@ -96,37 +106,74 @@ impl S3 {
     /// Returns a caller with the devnet's key, which has all scopes.
     pub fn of(cluster: &Cluster, gateway: &str) -> Self {
         let env = environment(cluster);
-        let key = Some((env["AWS_ACCESS_KEY_ID"].clone(), env["AWS_SECRET_ACCESS_KEY"].clone()));
-        Self { address: cluster.address(gateway), key, region: "us-east-1" }
+        let key = Some((
+            env["AWS_ACCESS_KEY_ID"].clone(),
+            env["AWS_SECRET_ACCESS_KEY"].clone(),
+        ));
+        Self {
+            address: cluster.address(gateway),
+            key,
+            region: "us-east-1",
+        }
     }
 
     /// Returns a caller with a new key. `options` are those of `wmall key create`.
     pub fn with_new_key(&self, cluster: &Cluster, options: &[&str]) -> Self {
         let key = cluster.json(&[&["key", "create"], options].concat());
         let field = |name: &str| key[name].as_str().unwrap().to_string();
-        Self { key: Some((field("id"), field("secret"))), ..self.clone() }
+        Self {
+            key: Some((field("id"), field("secret"))),
+            ..self.clone()
+        }
     }
 
     /// Returns a caller without a key.
     pub fn anonymous(&self) -> Self {
-        Self { key: None, ..self.clone() }
+        Self {
+            key: None,
+            ..self.clone()
+        }
     }
 
     /// Connects, and sends the head of a request such as `PUT /bucket/name?a=b`, whose target is already encoded.
     pub fn begin(&self, request: &str, headers: Headers<'_>, length: u64) -> TcpStream {
-        let mut all =
-            BTreeMap::from([("host", self.address.clone()), ("content-length", length.to_string())]);
+        let mut all = BTreeMap::from([
+            ("host", self.address.clone()),
+            ("content-length", length.to_string()),
+        ]);
         let now = time::OffsetDateTime::now_utc();
-        let date = format!("{}T{:02}{:02}{:02}Z", now.date(), now.hour(), now.minute(), now.second())
-            .replace('-', "");
+        let date = format!(
+            "{}T{:02}{:02}{:02}Z",
+            now.date(),
+            now.hour(),
+            now.minute(),
+            now.second()
+        )
+        .replace('-', "");
         if self.key.is_some() {
-            all.extend([("x-amz-date", date), ("x-amz-content-sha256", "UNSIGNED-PAYLOAD".into())]);
+            all.extend([
+                ("x-amz-date", date),
+                ("x-amz-content-sha256", "UNSIGNED-PAYLOAD".into()),
+            ]);
         }
-        all.extend(headers.iter().map(|(name, value)| (*name, value.to_string())));
-        all.extend(self.key.as_ref().map(|key| ("authorization", self.sign(key, request, &all))));
-        let lines: String = all.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+        all.extend(
+            headers
+                .iter()
+                .map(|(name, value)| (*name, value.to_string())),
+        );
+        all.extend(
+            self.key
+                .as_ref()
+                .map(|key| ("authorization", self.sign(key, request, &all))),
+        );
+        let lines: String = all
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}\r\n"))
+            .collect();
         let mut stream = TcpStream::connect(&self.address).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        stream
+            .set_read_timeout(Some(Duration::from_secs(60)))
+            .unwrap();
         // HTTP/1.0 avoids chunked encoding. The write may fail, because the gateway rejects some requests early.
         let _ = stream.write_all(format!("{request} HTTP/1.0\r\n{lines}\r\n").as_bytes());
         stream
@@ -140,21 +187,44 @@ impl S3 {
     ) -> String {
         let (method, target) = request.split_once(' ').unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let pairs = query.split_terminator('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let query: Vec<_> =
-            pairs.collect::<BTreeMap<_, _>>().iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let lines: String = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
+        let pairs = query
+            .split_terminator('&')
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        let query: Vec<_> = pairs
+            .collect::<BTreeMap<_, _>>()
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        let lines: String = headers
+            .iter()
+            .map(|(name, value)| format!("{name}:{value}\n"))
+            .collect();
         let names = headers.keys().copied().collect::<Vec<_>>().join(";");
-        let canonical =
-            [method, path, &query.join("&"), &lines, &names, &headers["x-amz-content-sha256"]].join("\n");
+        let canonical = [
+            method,
+            path,
+            &query.join("&"),
+            &lines,
+            &names,
+            &headers["x-amz-content-sha256"],
+        ]
+        .join("\n");
         let date = &headers["x-amz-date"];
         let scope = format!("{}/{}/s3/aws4_request", &date[..8], self.region);
-        let message = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", sha256(canonical.as_bytes()));
+        let message = format!(
+            "AWS4-HMAC-SHA256\n{date}\n{scope}\n{}",
+            sha256(canonical.as_bytes())
+        );
         let mut key = format!("AWS4{secret}").into_bytes();
         for part in scope.split('/').chain([message.as_str()]) {
-            key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec();
+            key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes())
+                .as_ref()
+                .to_vec();
         }
-        format!("AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={}", to_hex(&key))
+        format!(
+            "AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={}",
+            to_hex(&key)
+        )
     }
 
     /// Sends a whole request, and reads the response.
@@ -177,12 +247,18 @@ impl S3 {
 
     /// Starts a multipart upload, and returns the target of its further requests.
     pub fn begin_multipart(&self, path: &str) -> String {
-        format!("{path}?uploadId={}", self.call(&format!("POST {path}?uploads")).is(200).all("UploadId")[0])
+        format!(
+            "{path}?uploadId={}",
+            self.call(&format!("POST {path}?uploads"))
+                .is(200)
+                .all("UploadId")[0]
+        )
     }
 
     /// Completes a multipart upload from the parts with these ETags, numbered from 1.
     pub fn complete(&self, upload: &str, etags: &[String]) -> Reply {
-        let part = |(etag, n)| format!("<Part><PartNumber>{n}</PartNumber><ETag>{etag}</ETag></Part>");
+        let part =
+            |(etag, n)| format!("<Part><PartNumber>{n}</PartNumber><ETag>{etag}</ETag></Part>");
         let parts: String = etags.iter().zip(1..).map(part).collect();
         let xml = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
         self.send(&format!("POST {upload}"), &[], xml.as_bytes())

@@ -21,8 +21,12 @@ fn compile(command: &str) -> (Schemas, SchemaIndex) {
     let mut used = Map::new();
     let mut pending = vec![schema];
     while let Some(value) = pending.pop() {
-        if let Some(name) = value["$ref"].as_str().and_then(|path| path.strip_prefix("#/$defs/"))
-            && used.insert(name.into(), DOCUMENT["$defs"][name].clone()).is_none()
+        if let Some(name) = value["$ref"]
+            .as_str()
+            .and_then(|path| path.strip_prefix("#/$defs/"))
+            && used
+                .insert(name.into(), DOCUMENT["$defs"][name].clone())
+                .is_none()
         {
             pending.push(&DOCUMENT["$defs"][name]);
         }
@@ -42,7 +46,9 @@ pub fn check(args: &[&str], answer: &Value) {
     let line = args.join(" ");
     let is_in = |command: &&String| format!(" {line} ").contains(&format!(" {command} "));
     let commands = DOCUMENT["properties"].as_object().unwrap().keys();
-    let longest = commands.filter(is_in).max_by_key(|command| command.split(' ').count());
+    let longest = commands
+        .filter(is_in)
+        .max_by_key(|command| command.split(' ').count());
     let command = longest.unwrap_or_else(|| panic!("docs/schemas.json says nothing of {line}"));
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
     let (schemas, index) = compiled.entry(command).or_insert_with(|| compile(command));

@@ -33,7 +33,11 @@ pub struct Piece {
 impl Piece {
     /// Corrupts the piece by flipping a bit in its middle byte.
     pub fn rot(&self) {
-        let file = std::fs::File::options().read(true).write(true).open(&self.file).unwrap();
+        let file = std::fs::File::options()
+            .read(true)
+            .write(true)
+            .open(&self.file)
+            .unwrap();
         let middle = self.at as u64 + self.length / 2;
         let mut byte = [0];
         file.read_exact_at(&mut byte, middle).unwrap();
@@ -59,7 +63,11 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         while at + RECORD_HEADER <= content.len() {
             let Some((kind, meta, payload)) = record(&content, at, number) else {
                 // Most of a segment is preallocated space.
-                at += if content[at..].starts_with(&ZEROS) { ZEROS.len() } else { 8 };
+                at += if content[at..].starts_with(&ZEROS) {
+                    ZEROS.len()
+                } else {
+                    8
+                };
                 continue;
             };
             let body = at + RECORD_HEADER + meta + 4;
@@ -67,12 +75,21 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
                 break;
             }
             let fields = &content[at + RECORD_HEADER..at + RECORD_HEADER + meta];
-            let key = || (u16::from_le_bytes([fields[0], fields[1]]), fields[2..34].try_into().unwrap());
+            let key = || {
+                (
+                    u16::from_le_bytes([fields[0], fields[1]]),
+                    fields[2..34].try_into().unwrap(),
+                )
+            };
             let position = (number, at as u64);
             match kind {
                 PIECE | COPY => {
-                    let piece =
-                        Piece { slot: fields[34], length: payload as u64, file: file.clone(), at: body };
+                    let piece = Piece {
+                        slot: fields[34],
+                        length: payload as u64,
+                        file: file.clone(),
+                        at: body,
+                    };
                     pieces.insert(key(), (position, piece));
                 }
                 TOMBSTONE => {
@@ -87,7 +104,9 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         }
     }
     let ends = |key: &Key| ended.get(key).copied().unwrap_or_default();
-    let held = pieces.into_iter().filter(|(key, (position, _))| *position > ends(key));
+    let held = pieces
+        .into_iter()
+        .filter(|(key, (position, _))| *position > ends(key));
     held.map(|(key, (_, piece))| (key, piece)).collect()
 }
 
@@ -97,5 +116,11 @@ fn record(content: &[u8], at: usize, segment: u64) -> Option<(u8, usize, usize)>
     let word = |i: usize| u32::from_le_bytes(head[i..i + 4].try_into().unwrap());
     let own = u64::from_le_bytes(head[16..24].try_into().unwrap());
     let is_one = &head[..4] == b"WREC" && word(12) == segment as u32 && own == at as u64;
-    is_one.then(|| (head[5], u16::from_le_bytes([head[6], head[7]]) as usize, word(8) as usize))
+    is_one.then(|| {
+        (
+            head[5],
+            u16::from_le_bytes([head[6], head[7]]) as usize,
+            word(8) as usize,
+        )
+    })
 }

@@ -29,7 +29,11 @@ pub struct Sites {
 }
 
 fn in_parallel(sites: &[usize], work: impl Fn(usize) + Sync) {
-    std::thread::scope(|scope| sites.iter().for_each(|site| drop(scope.spawn(|| work(*site)))));
+    std::thread::scope(|scope| {
+        sites
+            .iter()
+            .for_each(|site| drop(scope.spawn(|| work(*site))))
+    });
 }
 
 impl Sites {
@@ -40,9 +44,16 @@ impl Sites {
             directory: tempfile::tempdir().unwrap(),
             processes: Mutex::default(),
         };
-        let nodes = [1, 2, 3]
-            .map(|n| format!("--metadata metadata-{n}={0}:7400 --data data-{n}={0}:7500@city-{n}", ip(n)));
-        this.run(OFFICE, &format!("cluster init --dir net --disk-bytes 4G {}", nodes.join(" ")));
+        let nodes = [1, 2, 3].map(|n| {
+            format!(
+                "--metadata metadata-{n}={0}:7400 --data data-{n}={0}:7500@city-{n}",
+                ip(n)
+            )
+        });
+        this.run(
+            OFFICE,
+            &format!("cluster init --dir net --disk-bytes 4G {}", nodes.join(" ")),
+        );
         in_parallel(&[1, 2, 3], |site| {
             for role in ["metadata", "data"] {
                 this.run(
@@ -53,12 +64,17 @@ impl Sites {
         });
         for site in 1..=3 {
             let config = format!("net/nodes/metadata-{site}/metadata-node.toml");
-            this.append(&config, &format!("[dashboard]\nlisten = '127.0.0.1:808{site}'\n"));
+            this.append(
+                &config,
+                &format!("[dashboard]\nlisten = '127.0.0.1:808{site}'\n"),
+            );
             this.start(&format!("metadata-{site}"));
             this.start(&format!("data-{site}"));
         }
         wait_until("a pool is created", LIMIT, || {
-            this.attempt(1, "pool create 3x --scheme 3x --pgs 32").status.success()
+            this.attempt(1, "pool create 3x --scheme 3x --pgs 32")
+                .status
+                .success()
         });
         this.run(1, "bucket create files");
         this
@@ -79,7 +95,10 @@ impl Sites {
     /// Builds a command of `wmall`, with the operator's configuration.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(binary());
-        command.current_dir(&self.directory).env("WMALL_CONFIG", "net/client.toml").stdin(Stdio::null());
+        command
+            .current_dir(&self.directory)
+            .env("WMALL_CONFIG", "net/client.toml")
+            .stdin(Stdio::null());
         command.args(arguments.split_whitespace());
         command
     }
@@ -93,26 +112,45 @@ impl Sites {
     #[track_caller]
     pub fn run(&self, site: usize, arguments: &str) -> String {
         let output = self.attempt(site, arguments);
-        assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{arguments}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8_lossy(&output.stdout).trim().into()
     }
 
     /// Returns a command's JSON, whatever its exit code.
     pub fn json(&self, site: usize, arguments: &str) -> Value {
-        serde_json::from_slice(&self.attempt(site, &format!("-q -o json {arguments}")).stdout)
-            .unwrap_or_default()
+        serde_json::from_slice(
+            &self
+                .attempt(site, &format!("-q -o json {arguments}"))
+                .stdout,
+        )
+        .unwrap_or_default()
     }
 
     /// Starts a node.
     pub fn start(&self, node: &str) {
         let (role, site) = node.split_once('-').unwrap();
-        let role = if role.ends_with("data") { format!("{role}-node") } else { role.into() };
-        self.spawn(node, site.parse().unwrap(), &format!("--config net/nodes/{node}/{role}.toml {role} run"));
+        let role = if role.ends_with("data") {
+            format!("{role}-node")
+        } else {
+            role.into()
+        };
+        self.spawn(
+            node,
+            site.parse().unwrap(),
+            &format!("--config net/nodes/{node}/{role}.toml {role} run"),
+        );
     }
 
     fn spawn(&self, node: &str, site: usize, arguments: &str) {
-        let log =
-            fs::File::options().create(true).append(true).open(self.path(&format!("{node}.log"))).unwrap();
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.path(&format!("{node}.log")))
+            .unwrap();
         let mut command = self.command(arguments);
         command.stdout(log.try_clone().unwrap()).stderr(log);
         let child = at(site, || command.spawn()).unwrap();
@@ -129,7 +167,12 @@ impl Sites {
     /// Returns the sites of the metadata leader and of its two followers.
     pub fn leader_and_followers(&self) -> [usize; 3] {
         let members = self.json(OFFICE, "status")["members"].clone();
-        let leader = members.as_array().unwrap().iter().position(|member| member["leader"] == true).unwrap();
+        let leader = members
+            .as_array()
+            .unwrap()
+            .iter()
+            .position(|member| member["leader"] == true)
+            .unwrap();
         [0, 1, 2].map(|step| (leader + step) % 3 + 1)
     }
 
@@ -146,7 +189,10 @@ impl Sites {
     pub fn join(&self, site: usize, token_options: &str, init: &str) {
         let token = self.run(site, &format!("-q node token create {token_options}"));
         let output = at(site, || {
-            self.command(init).env("WMALL_TOKEN", token.lines().last().unwrap()).output().unwrap()
+            self.command(init)
+                .env("WMALL_TOKEN", token.lines().last().unwrap())
+                .output()
+                .unwrap()
         });
         assert!(output.status.success(), "{init}: {output:?}");
     }
@@ -156,33 +202,60 @@ impl Sites {
         let init = format!(
             "gateway init --dir net/nodes/gateway-{site} --listen 127.0.0.1:9000 --ops 127.0.0.1:9001"
         );
-        self.join(site, &format!("--role gateway --name gateway-{site}"), &init);
+        self.join(
+            site,
+            &format!("--role gateway --name gateway-{site}"),
+            &init,
+        );
         self.start(&format!("gateway-{site}"));
         self.run(site, "user set app files:write");
         let key = self.json(site, "key create --user app");
-        at(site, || wait_until("the gateway listens", LIMIT, || http_get("127.0.0.1:9000", "/").is_ok()));
+        at(site, || {
+            wait_until("the gateway listens", LIMIT, || {
+                http_get("127.0.0.1:9000", "/").is_ok()
+            })
+        });
         let key = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_string());
-        S3 { address: "127.0.0.1:9000".into(), key: Some(key.into()), region: "us-east-1" }
+        S3 {
+            address: "127.0.0.1:9000".into(),
+            key: Some(key.into()),
+            region: "us-east-1",
+        }
     }
 
     /// Starts an explorer with the mailbox service, and returns its URL at that site.
     pub fn start_mailbox(&self, site: usize) -> &'static str {
         self.run(site, "bucket create mailbox --undelete 0s");
-        self.run(site, "bucket lifecycle set mailbox messages --prefix messages/ --older-than 90d --expire");
-        self.join(site, "--role client --name explorer --scope mailbox:write", "user init --dir explorer");
+        self.run(
+            site,
+            "bucket lifecycle set mailbox messages --prefix messages/ --older-than 90d --expire",
+        );
+        self.join(
+            site,
+            "--role client --name explorer --scope mailbox:write",
+            "user init --dir explorer",
+        );
         let of_operator = fs::read_to_string(self.path("net/client.toml")).unwrap();
-        self.append("explorer/client.toml", &of_operator[of_operator.find("\n[chain]").unwrap()..]);
-        let run =
-            "--config explorer/client.toml explorer run --mailbox-bucket mailbox --listen 127.0.0.1:7800";
+        self.append(
+            "explorer/client.toml",
+            &of_operator[of_operator.find("\n[chain]").unwrap()..],
+        );
+        let run = "--config explorer/client.toml explorer run --mailbox-bucket mailbox --listen 127.0.0.1:7800";
         self.spawn("explorer", site, run);
         at(site, || {
-            wait_until("the explorer listens", LIMIT, || http_get("127.0.0.1:7800", "/healthz").is_ok())
+            wait_until("the explorer listens", LIMIT, || {
+                http_get("127.0.0.1:7800", "/healthz").is_ok()
+            })
         });
         "http://127.0.0.1:7800"
     }
 
     fn append(&self, name: &str, text: &str) {
-        fs::write(self.path(name), fs::read_to_string(self.path(name)).unwrap_or_default() + text).unwrap();
+        fs::write(
+            self.path(name),
+            fs::read_to_string(self.path(name)).unwrap_or_default() + text,
+        )
+        .unwrap();
     }
 
     fn init_validator(&self, site: usize) {
@@ -198,7 +271,10 @@ impl Sites {
              rpc.access = {{ certificate = 'rpc.pem', key = 'rpc.key', tokens = '../../../tokens' }}\n"
         );
         self.append(&format!("{home}/validator.toml"), &config);
-        self.run(site, &format!("--config {home}/validator.toml validator init"));
+        self.run(
+            site,
+            &format!("--config {home}/validator.toml validator init"),
+        );
     }
 
     /// Starts a chain that is archived in the store, with TLS and a token. `payer.key` holds its only asset.
@@ -207,22 +283,37 @@ impl Sites {
         let payer = self.json(OFFICE, "chain key new payer.key");
         self.run(OFFICE, "chain key new payee.key");
         let council = wmall_chain_api::Hex(self.key("payer").public());
-        self.run(OFFICE, &format!("chain genesis new --dir genesis --archive --council {council}"));
+        self.run(
+            OFFICE,
+            &format!("chain genesis new --dir genesis --archive --council {council}"),
+        );
         let asset = format!(
             "assets = [{{ name = 'points', decimals = 2, issuer = {0}, balances = [{{ account = {0}, units = 1000000 }}] }}]",
             payer["account"]
         );
         let file = self.path("genesis/chain.toml");
-        fs::write(&file, fs::read_to_string(&file).unwrap().replace("assets = []", &asset)).unwrap();
+        fs::write(
+            &file,
+            fs::read_to_string(&file)
+                .unwrap()
+                .replace("assets = []", &asset),
+        )
+        .unwrap();
         for site in SITES {
             self.init_validator(site);
             let key = format!("net/nodes/validator-{site}/validator.key");
             self.run(
                 site,
-                &format!("chain genesis add --dir genesis --key {key} --address {}:7600", ip(site)),
+                &format!(
+                    "chain genesis add --dir genesis --key {key} --address {}:7600",
+                    ip(site)
+                ),
             );
         }
-        let id = wmall_chain_api::GenesisFiles::new(&self.path("genesis")).load().unwrap().id();
+        let id = wmall_chain_api::GenesisFiles::new(&self.path("genesis"))
+            .load()
+            .unwrap()
+            .id();
         let bucket = wmall_archive::long_bucket(&id).unwrap();
         self.run(1, &format!("bucket create {bucket} --retain forever"));
         self.run(1, &format!("bucket create {bucket}-short"));
@@ -230,7 +321,11 @@ impl Sites {
             let token = format!(
                 "--role validator --name validator-{site} --scope {bucket}:write --scope {bucket}-short:write"
             );
-            self.join(site, &token, &format!("user init --dir net/nodes/validator-{site}/store"));
+            self.join(
+                site,
+                &token,
+                &format!("user init --dir net/nodes/validator-{site}/store"),
+            );
             self.start(&format!("validator-{site}"));
         });
         let validators = SITES.map(|site| format!("{}:8600", ip(site)));
@@ -250,7 +345,8 @@ impl Sites {
         wait_until(what, LIMIT, || {
             let status = self.json(OFFICE, "chain status");
             left.retain(|&index| {
-                status["validators"][index]["height"].is_null() || !holds(&status["validators"][index])
+                status["validators"][index]["height"].is_null()
+                    || !holds(&status["validators"][index])
             });
             left.is_empty()
         });
@@ -264,22 +360,32 @@ impl Sites {
     /// Makes a transfer, and returns the height at which it is final.
     pub fn pay(&self, site: usize) -> u64 {
         let payee = self.key("payee").account().address();
-        let sent = self.run(site, &format!("-o json chain transfer --key payer.key {payee} 1"));
-        serde_json::from_str::<Value>(&sent).unwrap()["height"].as_u64().unwrap()
+        let sent = self.run(
+            site,
+            &format!("-o json chain transfer --key payer.key {payee} 1"),
+        );
+        serde_json::from_str::<Value>(&sent).unwrap()["height"]
+            .as_u64()
+            .unwrap()
     }
 }
 
 impl Drop for Sites {
     fn drop(&mut self) {
-        for (node, mut child) in
-            std::mem::take(self.processes.get_mut().unwrap_or_else(|error| error.into_inner()))
-        {
+        for (node, mut child) in std::mem::take(
+            self.processes
+                .get_mut()
+                .unwrap_or_else(|error| error.into_inner()),
+        ) {
             let _ = child.kill();
             let _ = child.wait();
             if std::thread::panicking() {
                 let log = fs::read_to_string(self.path(&format!("{node}.log"))).unwrap_or_default();
                 let lines = Vec::from_iter(log.lines());
-                eprintln!("--- {node}\n{}", lines[lines.len().saturating_sub(15)..].join("\n"));
+                eprintln!(
+                    "--- {node}\n{}",
+                    lines[lines.len().saturating_sub(15)..].join("\n")
+                );
             }
         }
     }

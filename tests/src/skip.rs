@@ -6,7 +6,9 @@ use std::io::Write;
 pub fn unless(can_run: bool, reason: &str) -> bool {
     if !can_run {
         // Unlike `eprintln!`, this is not hidden by the test harness.
-        std::io::stderr().write_all(format!("\nSKIPPED: {reason}\n").as_bytes()).unwrap();
+        std::io::stderr()
+            .write_all(format!("\nSKIPPED: {reason}\n").as_bytes())
+            .unwrap();
     }
     can_run
 }
@@ -14,5 +16,9 @@ pub fn unless(can_run: bool, reason: &str) -> bool {
 /// Returns the variable that names a test's real data, or reports the test as skipped.
 pub fn real_data(variable: &str) -> Option<String> {
     let path = std::env::var(variable).unwrap_or_default();
-    unless(!path.is_empty(), &format!("{variable} names no real data; see docs/testing.md")).then_some(path)
+    unless(
+        !path.is_empty(),
+        &format!("{variable} names no real data; see docs/testing.md"),
+    )
+    .then_some(path)
 }

@@ -5,7 +5,10 @@ use serde_json::Value;
 /// Returns the data node with this name.
 pub fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
     let nodes = status["nodes"].as_array().expect("nodes");
-    nodes.iter().find(|n| n["name"] == name).unwrap_or_else(|| panic!("no {name} in {status}"))
+    nodes
+        .iter()
+        .find(|n| n["name"] == name)
+        .unwrap_or_else(|| panic!("no {name} in {status}"))
 }
 
 /// Returns the disks of a data node.
@@ -15,7 +18,10 @@ pub fn disks<'a>(status: &'a Value, name: &str) -> &'a Vec<Value> {
 
 /// Returns one disk of a data node.
 pub fn disk<'a>(status: &'a Value, node: &str, name: &str) -> &'a Value {
-    disks(status, node).iter().find(|d| d["name"] == name).unwrap_or_else(|| panic!("no {node}/{name}"))
+    disks(status, node)
+        .iter()
+        .find(|d| d["name"] == name)
+        .unwrap_or_else(|| panic!("no {node}/{name}"))
 }
 
 /// Returns the number of slots assigned to a data node.
@@ -29,12 +35,18 @@ pub fn pieces(status: &Value, name: &str) -> u64 {
 }
 
 fn sum(disks: &[Value], field: &str) -> u64 {
-    disks.iter().map(|d| d[field].as_u64().expect("a number")).sum()
+    disks
+        .iter()
+        .map(|d| d[field].as_u64().expect("a number"))
+        .sum()
 }
 
 /// Returns the number of chunks with any of these redundancy grades.
 pub fn chunks(status: &Value, grades: &[&str]) -> u64 {
-    grades.iter().map(|g| status["chunks"][g].as_u64().expect("a number")).sum()
+    grades
+        .iter()
+        .map(|g| status["chunks"][g].as_u64().expect("a number"))
+        .sum()
 }
 
 /// Returns whether the cluster has at least one chunk, all chunks are stable, and no repair is pending.
@@ -45,6 +57,8 @@ pub fn all_stable(status: &Value) -> bool {
 /// Returns whether every chunk is fully redundant, with no running or queued moves and no repair tickets.
 pub fn is_at_rest(status: &Value) -> bool {
     chunks(status, &["warning", "danger", "unavailable", "lost"]) == 0
-        && ["moving", "waiting"].iter().all(|what| status["repair"][what] == 0)
+        && ["moving", "waiting"]
+            .iter()
+            .all(|what| status["repair"][what] == 0)
         && status["tickets"] == 0
 }

@@ -15,30 +15,47 @@ type Lines = BTreeSet<String>;
 
 fn stdout(args: &[&str]) -> Option<String> {
     let output = wmall(args);
-    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+    output
+        .status
+        .success()
+        .then(|| String::from_utf8(output.stdout).unwrap())
 }
 
 /// Adds a command and its subcommands. Options of the top level are listed only there.
 fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
-    let Some(help) = stdout(&[path, &["--help"]].concat()) else { return };
+    let Some(help) = stdout(&[path, &["--help"]].concat()) else {
+        return;
+    };
     let name = [&["wmall"], path].concat().join(" ");
-    if path
-        .last()
-        .is_some_and(|last| !help.lines().any(|line| line.starts_with("Usage:") && line.contains(last)))
-    {
+    if path.last().is_some_and(|last| {
+        !help
+            .lines()
+            .any(|line| line.starts_with("Usage:") && line.contains(last))
+    }) {
         return;
     }
     let (mut own, mut subcommands) = (Lines::new(), Vec::new());
     for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
-        let (indent, mut words) = (line.len() - line.trim_start().len(), line.split_whitespace());
+        let (indent, mut words) = (
+            line.len() - line.trim_start().len(),
+            line.split_whitespace(),
+        );
         if indent <= 6 && line.trim_start().starts_with('-') {
             own.extend(
                 words
                     .take_while(|word| word.starts_with('-'))
                     .map(|flag| flag.trim_matches([',', '.']).into()),
             );
-        } else if indent == 2 && line.trim_start().starts_with(|c: char| c.is_ascii_lowercase()) {
-            subcommands.extend(words.next().filter(|word| !["wmall", "help"].contains(word)));
+        } else if indent == 2
+            && line
+                .trim_start()
+                .starts_with(|c: char| c.is_ascii_lowercase())
+        {
+            subcommands.extend(
+                words
+                    .next()
+                    .filter(|word| !["wmall", "help"].contains(word)),
+            );
         }
         own.extend(
             line.split_once("[env: ")
@@ -48,7 +65,11 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
     }
     lines.extend(own.difference(global).map(|flag| format!("{name} {flag}")));
     for subcommand in subcommands {
-        add_command(&[path, &[subcommand]].concat(), if path.is_empty() { &own } else { global }, lines);
+        add_command(
+            &[path, &[subcommand]].concat(),
+            if path.is_empty() { &own } else { global },
+            lines,
+        );
     }
     lines.insert(name);
 }
@@ -56,7 +77,10 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
 /// Adds every field, type and enumerated value that a JSON schema allows. `within` has the references that lead here,
 /// because a schema can be recursive.
 fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lines: &mut Lines) {
-    if let Some(target) = schema["$ref"].as_str().filter(|target| !within.contains(target)) {
+    if let Some(target) = schema["$ref"]
+        .as_str()
+        .filter(|target| !within.contains(target))
+    {
         add_schema(
             document,
             document.pointer(&target[1..]).unwrap(),
@@ -70,26 +94,42 @@ fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lin
         .into_iter()
         .flat_map(list)
         .for_each(|case| add_schema(document, case, path, within, lines));
-    let types = list("type").chain([&schema["type"]]).filter_map(Value::as_str);
+    let types = list("type")
+        .chain([&schema["type"]])
+        .filter_map(Value::as_str);
     lines.extend(
         types
             .filter(|name| !["null", "object", "array"].contains(name))
             .map(|name| format!("{path}: {name}")),
     );
-    lines.extend(list("enum").chain(schema.get("const")).map(|value| format!("{path} = {value}")));
+    lines.extend(
+        list("enum")
+            .chain(schema.get("const"))
+            .map(|value| format!("{path} = {value}")),
+    );
     for (field, schema) in schema["properties"].as_object().into_iter().flatten() {
         add_schema(document, schema, &format!("{path}.{field}"), within, lines);
     }
-    for item in
-        list("prefixItems").chain(["items", "additionalProperties"].iter().filter_map(|key| schema.get(key)))
-    {
+    for item in list("prefixItems").chain(
+        ["items", "additionalProperties"]
+            .iter()
+            .filter_map(|key| schema.get(key)),
+    ) {
         add_schema(document, item, &format!("{path}[]"), within, lines);
     }
 }
 
 fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
-    let Some(config) = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain else { return };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let Some(config) = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+    else {
+        return;
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let chain = ChainClient::new(&config, Duration::from_secs(60)).unwrap();
     let document = runtime.block_on(async { chain.any().await.unwrap().discover().await.unwrap() });
     for method in document["methods"].as_array().unwrap() {
@@ -98,7 +138,13 @@ fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
             let path = format!("{name} {position} {}", parameter["name"].as_str().unwrap());
             add_schema(&document, &parameter["schema"], &path, &[], lines);
         }
-        add_schema(&document, &method["result"]["schema"], &format!("{name} result"), &[], lines);
+        add_schema(
+            &document,
+            &method["result"]["schema"],
+            &format!("{name} result"),
+            &[],
+            lines,
+        );
         lines.insert(name);
     }
 }
@@ -110,16 +156,27 @@ pub fn surface(cluster: &Cluster) -> Lines {
     let document: Value =
         stdout(&["schemas"]).map_or(Value::Null, |text| serde_json::from_str(&text).unwrap());
     for (command, schema) in document["properties"].as_object().into_iter().flatten() {
-        add_schema(&document, schema, &format!("json {command} "), &[], &mut lines);
+        add_schema(
+            &document,
+            schema,
+            &format!("json {command} "),
+            &[],
+            &mut lines,
+        );
     }
     add_rpc(cluster, &mut lines);
     for node in cluster.nodes() {
         let metrics = http_get(&cluster.ops(&node), "/metrics").unwrap();
-        let types = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE wmall_"));
+        let types = metrics
+            .lines()
+            .filter_map(|line| line.strip_prefix("# TYPE wmall_"));
         lines.extend(types.map(|metric| format!("metric wmall_{metric}")));
         let config = cluster.node_config(&node).display().to_string();
         let shown = stdout(&["--config", &config, "config", "show"]).unwrap_or_default();
-        let keys = shown.lines().skip(1).filter_map(|line| line.split_whitespace().next());
+        let keys = shown
+            .lines()
+            .skip(1)
+            .filter_map(|line| line.split_whitespace().next());
         lines.extend(keys.map(|key| format!("setting {} {key}", crate::role_of(&node))));
     }
     lines

@@ -32,11 +32,25 @@ pub struct Quality {
 
 impl Quality {
     /// No noticeable limits.
-    pub const IDEAL: Self = Self { mbit: 1e5, round_trip_ms: 0, loss: 0.0, mtu: 1500 };
+    pub const IDEAL: Self = Self {
+        mbit: 1e5,
+        round_trip_ms: 0,
+        loss: 0.0,
+        mtu: 1500,
+    };
     /// A good connection between cities.
-    pub const CITIES: Self = Self { mbit: 100.0, round_trip_ms: 60, ..Self::IDEAL };
+    pub const CITIES: Self = Self {
+        mbit: 100.0,
+        round_trip_ms: 60,
+        ..Self::IDEAL
+    };
     /// The worst network that is supported, through a WireGuard tunnel.
-    pub const WORST: Self = Self { mbit: 5.0, round_trip_ms: 300, loss: 0.02, mtu: 1280 };
+    pub const WORST: Self = Self {
+        mbit: 5.0,
+        round_trip_ms: 300,
+        loss: 0.02,
+        mtu: 1280,
+    };
 }
 
 struct Lines {
@@ -50,17 +64,29 @@ struct Lines {
 impl Lines {
     /// Returns when a packet arrives, or `None` if it is dropped.
     fn carry(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
-        let Quality { mbit, round_trip_ms, loss, mtu } = self.quality;
+        let Quality {
+            mbit,
+            round_trip_ms,
+            loss,
+            mtu,
+        } = self.quality;
         let now = Instant::now();
         let mut passed = now;
         self.sent_bytes += bytes as u64;
-        let is_lost =
-            loss > 0.0 && f64::from(u16::from_le_bytes(wmall_runtime::random::bytes())) < loss * 65_536.0;
-        if is_lost || bytes > mtu || self.cut.iter().any(|ends| ends.contains(&from) && ends.contains(&to)) {
+        let is_lost = loss > 0.0
+            && f64::from(u16::from_le_bytes(wmall_runtime::random::bytes())) < loss * 65_536.0;
+        if is_lost
+            || bytes > mtu
+            || self
+                .cut
+                .iter()
+                .any(|ends| ends.contains(&from) && ends.contains(&to))
+        {
             return None;
         }
         for (direction, site) in [from, to].into_iter().enumerate() {
-            let free_at = Some(&mut self.free_at[site - 1][direction]).filter(|at| **at <= now + QUEUE)?;
+            let free_at =
+                Some(&mut self.free_at[site - 1][direction]).filter(|at| **at <= now + QUEUE)?;
             *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 * 8e-6 / mbit);
             passed = passed.max(*free_at);
         }
@@ -127,7 +153,12 @@ impl Wan {
     /// Creates the sites.
     pub fn up(quality: Quality) -> Self {
         let free_at = [[Instant::now(); 2]; SITES.len()];
-        let wan = Self(Arc::new(Mutex::new(Lines { quality, cut: Vec::new(), free_at, sent_bytes: 0 })));
+        let wan = Self(Arc::new(Mutex::new(Lines {
+            quality,
+            cut: Vec::new(),
+            free_at,
+            sent_bytes: 0,
+        })));
         let devices = SITES.map(|site| {
             must(&format!("ip netns add {}", namespace(site)));
             at(site, || {

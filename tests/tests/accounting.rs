@@ -9,7 +9,9 @@ use wmall_tests::status::{chunks, disk, is_at_rest, slots};
 use wmall_tests::{Cluster, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
-const DATA: [&str; 7] = ["data-1", "data-2", "data-3", "data-4", "data-5", "data-6", "data-7"];
+const DATA: [&str; 7] = [
+    "data-1", "data-2", "data-3", "data-4", "data-5", "data-6", "data-7",
+];
 /// Put options for the erasure-coded pool (ID 2) and for the replicated pool (ID 1).
 const SHARDS: &[&str] = &["--chunk-size", "64K", "--scheme", "rs:4+2"];
 const COPIES: &[&str] = &["--chunk-size", "64K", "--pool", "3x"];
@@ -29,8 +31,12 @@ fn count(cluster: &Cluster, nodes: &[&'static str]) -> Counted {
 /// Counts chunks by redundancy grade, derived from how many nodes hold a piece of each.
 fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
     let mut pieces: BTreeMap<&Key, usize> = BTreeMap::new();
-    counted.values().flat_map(|(keys, _)| keys).for_each(|key| *pieces.entry(key).or_default() += 1);
-    let mut grades = BTreeMap::from(["stable", "warning", "danger", "lost"].map(|grade| (grade, 0)));
+    counted
+        .values()
+        .flat_map(|(keys, _)| keys)
+        .for_each(|key| *pieces.entry(key).or_default() += 1);
+    let mut grades =
+        BTreeMap::from(["stable", "warning", "danger", "lost"].map(|grade| (grade, 0)));
     for ((pool, _), n) in pieces {
         let (needed, width) = if *pool == 1 { (1, 3) } else { (4, 6) };
         let grade = match n {
@@ -50,7 +56,10 @@ fn agree(cluster: &Cluster, nodes: &[&'static str]) {
         let (counted, status) = (count(cluster, nodes), cluster.json(&["status"]));
         let by_node = counted.iter().all(|(node, (keys, bytes))| {
             let disk = disk(&status, node, "disk-1");
-            let told = [disk["pieces"].as_u64().unwrap(), disk["used_bytes"].as_u64().unwrap()];
+            let told = [
+                disk["pieces"].as_u64().unwrap(),
+                disk["used_bytes"].as_u64().unwrap(),
+            ];
             let measured = ["wmall_pieces", "wmall_piece_bytes"].map(|m| cluster.metric(node, m));
             let real = [keys.len() as u64, *bytes];
             told == real && measured == real
@@ -66,7 +75,12 @@ fn agree(cluster: &Cluster, nodes: &[&'static str]) {
 /// Returns the events of one kind from the event log.
 fn events(cluster: &Cluster, kind: &str) -> Vec<Value> {
     let all = cluster.json(&["events", "--limit", "10000"]);
-    all.as_array().unwrap().iter().map(|e| e["what"].clone()).filter(|what| what["kind"] == kind).collect()
+    all.as_array()
+        .unwrap()
+        .iter()
+        .map(|e| e["what"].clone())
+        .filter(|what| what["kind"] == kind)
+        .collect()
 }
 
 fn sum(events: &[Value]) -> u64 {
@@ -110,12 +124,18 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     agree(&cluster, &others);
     let before = slots(&cluster.json(&["status"]), "data-3");
     cluster.run(&["node", "maintenance", "data-3", "--end"]);
-    cluster.wait_status("it is replaced", LONG, |s| slots(s, "data-3") == 0 && rest(s));
+    cluster.wait_status("it is replaced", LONG, |s| {
+        slots(s, "data-3") == 0 && rest(s)
+    });
     agree(&cluster, &others);
     // Each of its slots moved exactly once, and every move completed.
     wait_until("the events tell of it", LONG, || {
         let moved = events(&cluster, "slots_move");
-        let lost: Vec<Value> = moved.iter().filter(|e| e["reason"] == "lost").cloned().collect();
+        let lost: Vec<Value> = moved
+            .iter()
+            .filter(|e| e["reason"] == "lost")
+            .cloned()
+            .collect();
         sum(&lost) == before && sum(&events(&cluster, "moves_arrived")) == sum(&moved)
     });
     let down = events(&cluster, "disk_down");
@@ -124,7 +144,9 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     assert_eq!(told, [&disk(&status, "data-3", "disk-1")["id"]]);
     // The node returns, receives its share of about 330 slots, and drops pieces that now belong elsewhere.
     cluster.devnet("start", "data-3", &[]);
-    cluster.wait_status("it is used again", LONG, |s| slots(s, "data-3") > 200 && rest(s));
+    cluster.wait_status("it is used again", LONG, |s| {
+        slots(s, "data-3") > 200 && rest(s)
+    });
     agree(&cluster, &DATA);
     assert_eq!(events(&cluster, "disk_back").len(), 1);
     files.retain(|(cid, _)| cluster.json_any(&["file", "show", cid]) != Value::Null);

@@ -35,22 +35,54 @@ struct Named {
 
 impl Named {
     fn up() -> Self {
-        let node = |(name, machine)| (name, Node { machine, host: 10 + machine, process: None });
+        let node = |(name, machine)| {
+            (
+                name,
+                Node {
+                    machine,
+                    host: 10 + machine,
+                    process: None,
+                },
+            )
+        };
         let nodes: BTreeMap<_, _> = MEMBERS.into_iter().chain(DATA).zip(1..).map(node).collect();
         let [founders @ .., joiner] = DATA;
-        let mut this = Self { folder: tempfile::tempdir().unwrap(), bridge: Bridge::up(nodes.len()), nodes };
+        let mut this = Self {
+            folder: tempfile::tempdir().unwrap(),
+            bridge: Bridge::up(nodes.len()),
+            nodes,
+        };
         let net = this.net().display().to_string();
         let mut args = vec!["cluster".to_string(), "init".into(), "--dir".into(), net];
-        args.extend(MEMBERS.iter().flat_map(|name| ["--metadata".into(), address(name)]));
-        args.extend(founders.iter().flat_map(|name| ["--data".into(), format!("{}@{name}", address(name))]));
+        args.extend(
+            MEMBERS
+                .iter()
+                .flat_map(|name| ["--metadata".into(), address(name)]),
+        );
+        args.extend(
+            founders
+                .iter()
+                .flat_map(|name| ["--data".into(), format!("{}@{name}", address(name))]),
+        );
         let made = wmall(&args.iter().map(String::as_str).collect::<Vec<_>>());
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         this.write_hosts("");
         for name in MEMBERS.iter().chain(&founders) {
             let made = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
-            assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+            assert!(
+                made.status.success(),
+                "{}",
+                String::from_utf8_lossy(&made.stderr)
+            );
         }
-        MEMBERS.iter().chain(&founders).for_each(|name| this.start(name));
+        MEMBERS
+            .iter()
+            .chain(&founders)
+            .for_each(|name| this.start(name));
         this.join(joiner);
         this.wait_up();
         this.command(&["pool", "create", "3x", "--scheme", "3x", "--pgs", "64"]);
@@ -62,11 +94,33 @@ impl Named {
         let made = self.command(&["node", "token", "create", "--role", "data"]);
         let home = self.net().join("nodes").join(name).display().to_string();
         let (listen, advertise) = (format!("[::]:{PORT}"), format!("{name}.wmall.test:{PORT}"));
-        let init = ["data-node", "init", "--join", made.lines().last().unwrap(), "--dir", &home];
-        let own = ["--name", name, "--zone", name, "--listen", &listen, "--advertise", &advertise];
-        let joined =
-            self.process(Some(self.nodes[name].machine), &[&init[..], &own].concat()).output().unwrap();
-        assert!(joined.status.success(), "{}", String::from_utf8_lossy(&joined.stderr));
+        let init = [
+            "data-node",
+            "init",
+            "--join",
+            made.lines().last().unwrap(),
+            "--dir",
+            &home,
+        ];
+        let own = [
+            "--name",
+            name,
+            "--zone",
+            name,
+            "--listen",
+            &listen,
+            "--advertise",
+            &advertise,
+        ];
+        let joined = self
+            .process(Some(self.nodes[name].machine), &[&init[..], &own].concat())
+            .output()
+            .unwrap();
+        assert!(
+            joined.status.success(),
+            "{}",
+            String::from_utf8_lossy(&joined.stderr)
+        );
         self.start(name);
     }
 
@@ -75,25 +129,42 @@ impl Named {
     }
 
     fn config_of(&self, name: &str) -> String {
-        self.net().join("nodes").join(name).join(format!("{}.toml", role_of(name))).display().to_string()
+        self.net()
+            .join("nodes")
+            .join(name)
+            .join(format!("{}.toml", role_of(name)))
+            .display()
+            .to_string()
     }
 
     /// Writes the hosts file: the lines in `first`, then each node's current address.
     fn write_hosts(&self, first: &str) {
-        let ip =
-            |host: usize| if host.is_multiple_of(2) { self.bridge.v6(host) } else { self.bridge.v4(host) };
+        let ip = |host: usize| {
+            if host.is_multiple_of(2) {
+                self.bridge.v6(host)
+            } else {
+                self.bridge.v4(host)
+            }
+        };
         let line = |(name, node): (&&str, &Node)| format!("{} {name}.wmall.test\n", ip(node.host));
         let lines: String = self.nodes.iter().map(line).collect();
         // Overwrite in place, because the file is bind-mounted in every process.
-        std::fs::write(self.folder.path().join("hosts"), format!("127.0.0.1 localhost\n{first}{lines}"))
-            .unwrap();
+        std::fs::write(
+            self.folder.path().join("hosts"),
+            format!("127.0.0.1 localhost\n{first}{lines}"),
+        )
+        .unwrap();
     }
 
     /// Builds a `wmall` command that uses the test's hosts file, on a simulated machine or on this one.
     fn process(&self, machine: Option<usize>, args: &[&str]) -> Command {
-        let mut command =
-            machine.map_or_else(|| Command::new("unshare"), |on| self.bridge.command(on, "unshare"));
-        command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.folder.path().join("hosts"));
+        let mut command = machine.map_or_else(
+            || Command::new("unshare"),
+            |on| self.bridge.command(on, "unshare"),
+        );
+        command
+            .args(["--mount", "sh", "-c", WITH_HOSTS])
+            .arg(self.folder.path().join("hosts"));
         command.arg(binary()).args(args).stdin(Stdio::null());
         command
     }
@@ -105,23 +176,46 @@ impl Named {
     fn command(&self, args: &[&str]) -> String {
         let config = self.net().join("client.toml").display().to_string();
         let output = self.run(&[&["--config", &config, "-q", "--timeout", "30s"], args].concat());
-        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8_lossy(&output.stdout).trim().to_string()
     }
 
     fn status(&self) -> Option<Value> {
         let config = self.net().join("client.toml").display().to_string();
-        let output = self.run(&["--config", &config, "-q", "-o", "json", "--timeout", "5s", "status"]);
+        let output = self.run(&[
+            "--config",
+            &config,
+            "-q",
+            "-o",
+            "json",
+            "--timeout",
+            "5s",
+            "status",
+        ]);
         serde_json::from_slice(&output.stdout).ok()
     }
 
     fn start(&mut self, name: &'static str) {
         let log = self.folder.path().join(format!("{name}.log"));
-        let log = std::fs::File::options().create(true).append(true).open(log).unwrap();
+        let log = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(log)
+            .unwrap();
         let config = self.config_of(name);
-        let mut command =
-            self.process(Some(self.nodes[name].machine), &["--config", &config, role_of(name), "run"]);
-        let child = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        let mut command = self.process(
+            Some(self.nodes[name].machine),
+            &["--config", &config, role_of(name), "run"],
+        );
+        let child = command
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn()
+            .unwrap();
         self.nodes.get_mut(name).unwrap().process = Some(child);
     }
 
@@ -156,7 +250,9 @@ impl Named {
             let other = MEMBERS.into_iter().find(|member| *member == other).unwrap();
             self.kill(other);
             wait_until("another one leads", LONG, || {
-                self.status().and_then(|s| leader(&s)).is_some_and(|name| name != other)
+                self.status()
+                    .and_then(|s| leader(&s))
+                    .is_some_and(|name| name != other)
             });
             self.start(other);
         }
@@ -173,8 +269,13 @@ impl Named {
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         config.insert("join".into(), true.into());
         let members = config["members"].as_array_mut().unwrap();
-        let own = members.iter_mut().find(|member| member["name"].as_str() == Some(name)).unwrap();
-        own.as_table_mut().unwrap().insert("id".into(), (new as i64).into());
+        let own = members
+            .iter_mut()
+            .find(|member| member["name"].as_str() == Some(name))
+            .unwrap();
+        own.as_table_mut()
+            .unwrap()
+            .insert("id".into(), (new as i64).into());
         // Change the port too, so that the address in the other configuration files is dead.
         let elsewhere = format!("{name}.wmall.test:{}", PORT + 50);
         own["address"] = elsewhere.clone().into();
@@ -182,16 +283,30 @@ impl Named {
         config["listen"] = format!("[::]:{}", PORT + 50).into();
         std::fs::write(&path, config.to_string()).unwrap();
         let made = self.run(&["--config", &path, role_of(name), "init"]);
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
         self.start(name);
-        self.command(&["meta", "member", "add", &format!("{name}={elsewhere}"), "--id", &new.to_string()]);
+        self.command(&[
+            "meta",
+            "member",
+            "add",
+            &format!("{name}={elsewhere}"),
+            "--id",
+            &new.to_string(),
+        ]);
     }
 
     fn wait_up(&self) {
         wait_until("every data node answers", LONG, || {
-            let up = |n: &&Value| n["state"] == "up" && n["silent_ms"].as_u64().is_some_and(|ms| ms < 2500);
-            self.status()
-                .is_some_and(|s| s["nodes"].as_array().unwrap().iter().filter(up).count() == DATA.len())
+            let up = |n: &&Value| {
+                n["state"] == "up" && n["silent_ms"].as_u64().is_some_and(|ms| ms < 2500)
+            };
+            self.status().is_some_and(|s| {
+                s["nodes"].as_array().unwrap().iter().filter(up).count() == DATA.len()
+            })
         });
     }
 
@@ -223,7 +338,10 @@ fn address(name: &str) -> String {
 }
 
 fn leader(status: &Value) -> Option<String> {
-    let leads = status["members"].as_array()?.iter().find(|m| m["leader"] == true)?;
+    let leads = status["members"]
+        .as_array()?
+        .iter()
+        .find(|m| m["leader"] == true)?;
     Some(leads["name"].as_str()?.to_string())
 }
 
@@ -250,23 +368,34 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     // Renumber all nodes while the whole cluster is down.
     let all: Vec<&'static str> = MEMBERS.into_iter().chain(DATA).collect();
     all.iter().for_each(|name| cluster.kill(name));
-    all.iter().enumerate().for_each(|(i, name)| cluster.renumber(name, 100 + i));
+    all.iter()
+        .enumerate()
+        .for_each(|(i, name)| cluster.renumber(name, 100 + i));
     all.iter().for_each(|name| cluster.start(name));
     cluster.wait_up();
     cluster.works(4);
     let log = std::fs::read_to_string(cluster.folder.path().join("data-1.log")).unwrap();
-    assert!(log.contains("does not match the cluster's member list"), "its file has the old port: {log}");
+    assert!(
+        log.contains("does not match the cluster's member list"),
+        "its file has the old port: {log}"
+    );
     // Each name also resolves to a dead address, which is tried first.
     let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
     cluster.works(5);
     // The names no longer resolve.
     std::fs::write(cluster.folder.path().join("hosts"), "127.0.0.1 localhost\n").unwrap();
-    let (config, begun) = (cluster.net().join("client.toml").display().to_string(), Instant::now());
+    let (config, begun) = (
+        cluster.net().join("client.toml").display().to_string(),
+        Instant::now(),
+    );
     let lost = cluster.run(&["--config", &config, "-q", "--timeout", "5s", "status"]);
     let told = String::from_utf8_lossy(&lost.stderr).into_owned();
     assert_eq!(lost.status.code(), Some(69), "{told}");
-    assert!(told.contains("metadata-1.wmall.test") && begun.elapsed() < Duration::from_secs(20), "{told}");
+    assert!(
+        told.contains("metadata-1.wmall.test") && begun.elapsed() < Duration::from_secs(20),
+        "{told}"
+    );
 }
 
 /// Rewrites the configuration files of these nodes, which must be stopped.
@@ -279,7 +408,12 @@ fn rewrite(cluster: &Cluster, nodes: &[&str], change: impl Fn(String) -> String)
 
 fn address_of(cluster: &Cluster, member: &str) -> String {
     let members = cluster.json(&["meta", "member", "ls"]);
-    let found = members.as_array().unwrap().iter().find(|m| m["name"] == member).unwrap();
+    let found = members
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|m| m["name"] == member)
+        .unwrap();
     found["address"].as_str().unwrap().to_string()
 }
 
@@ -297,32 +431,65 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     let all: Vec<&str> = MEMBERS.into_iter().chain(DATA).collect();
     let before: Vec<String> = all.iter().map(|node| cluster.address(node)).collect();
     let mut after = vec![before[1].clone(), before[2].clone(), before[0].clone()];
-    after.extend(DATA.iter().map(|_| wmall_runtime::ports::free().unwrap().to_string()));
-    all.iter().for_each(|node| cluster.devnet("stop", node, &[]));
+    after.extend(
+        DATA.iter()
+            .map(|_| wmall_runtime::ports::free().unwrap().to_string()),
+    );
+    all.iter()
+        .for_each(|node| cluster.devnet("stop", node, &[]));
     let renumber = |text: String| {
-        let marked =
-            before.iter().enumerate().fold(text, |text, (i, from)| text.replace(from, &format!("<{i}>")));
-        after.iter().enumerate().fold(marked, |text, (i, to)| text.replace(&format!("<{i}>"), to))
+        let marked = before.iter().enumerate().fold(text, |text, (i, from)| {
+            text.replace(from, &format!("<{i}>"))
+        });
+        after
+            .iter()
+            .enumerate()
+            .fold(marked, |text, (i, to)| text.replace(&format!("<{i}>"), to))
     };
     rewrite(&cluster, &all, renumber);
     let client = std::fs::read_to_string(cluster.config()).unwrap();
     std::fs::write(cluster.config(), renumber(client.clone())).unwrap();
-    all.iter().for_each(|node| cluster.devnet("start", node, &[]));
-    wait_until("the members have agreed on their new addresses", LONG, || {
-        MEMBERS.iter().zip(&after).all(|(member, now)| address_of(&cluster, member) == *now)
-    });
+    all.iter()
+        .for_each(|node| cluster.devnet("start", node, &[]));
+    wait_until(
+        "the members have agreed on their new addresses",
+        LONG,
+        || {
+            MEMBERS
+                .iter()
+                .zip(&after)
+                .all(|(member, now)| address_of(&cluster, member) == *now)
+        },
+    );
     let log = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
     assert!(log.contains("differs from the Raft membership"));
-    files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
+    files
+        .iter()
+        .for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
     // One correct member address in the client configuration is enough, whichever member leads.
     let one = client.replace(&before[0], &after[0]);
     std::fs::write(cluster.config(), one).unwrap();
-    files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
+    files
+        .iter()
+        .for_each(|(cid, content)| cluster.assert_content(cid, content));
     // An operator manually sets a member's address to another name for the same host.
     let port = after[1].rsplit_once(':').unwrap().1;
-    cluster.run(&["meta", "member", "set-address", &format!("metadata-2=localhost:{port}")]);
-    assert_eq!(address_of(&cluster, "metadata-2"), format!("localhost:{port}"));
-    let taken = cluster.fails(&["meta", "member", "set-address", &format!("metadata-2={}", after[0])]);
+    cluster.run(&[
+        "meta",
+        "member",
+        "set-address",
+        &format!("metadata-2=localhost:{port}"),
+    ]);
+    assert_eq!(
+        address_of(&cluster, "metadata-2"),
+        format!("localhost:{port}")
+    );
+    let taken = cluster.fails(&[
+        "meta",
+        "member",
+        "set-address",
+        &format!("metadata-2={}", after[0]),
+    ]);
     taken.expect(1, "already_exists");
 }

@@ -34,7 +34,14 @@ const PROOFS: usize = 100;
 /// Starts a cluster with three replicas and three metadata nodes, so that any one node may fail.
 fn up(bound: &str, snapshot: u64) -> Cluster {
     let (segment, snapshot) = (SEGMENT.to_string(), snapshot.to_string());
-    let chain = ["--validators", "4", "--segment-blocks", &segment, "--archive-bound", bound];
+    let chain = [
+        "--validators",
+        "4",
+        "--segment-blocks",
+        &segment,
+        "--archive-bound",
+        bound,
+    ];
     let chain = [&chain[..], &["--snapshot-blocks", &snapshot]].concat();
     Cluster::up_with(&[&["--metadata", "3", "--data", "5"], &chain[..]].concat())
 }
@@ -49,7 +56,11 @@ fn height(cluster: &Cluster, which: &str) -> u64 {
 
 /// Submits records until the chain reaches height `blocks`. Returns the last transaction's ID and height.
 fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
-    let key = cluster.folder().join("accounts/operator.key").display().to_string();
+    let key = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
     let file = cluster.write("record", &[7; 1000]);
     loop {
         let sent = cluster.json(&["chain", "record", "--key", &key, "--topic", "t", &file]);
@@ -63,16 +74,33 @@ fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
 /// Lists the archive files of one kind in a bucket.
 fn files(cluster: &Cluster, bucket: &str, kind: Kind) -> Vec<ArchiveName> {
     let listed = cluster.json(&["ls", &format!("{bucket}/{}", kind.prefix())]);
-    let names = listed.as_array().unwrap_or_else(|| panic!("{listed}")).iter();
-    names.map(|entry| entry["name"].as_str().unwrap().parse().unwrap()).collect()
+    let names = listed
+        .as_array()
+        .unwrap_or_else(|| panic!("{listed}"))
+        .iter();
+    names
+        .map(|entry| entry["name"].as_str().unwrap().parse().unwrap())
+        .collect()
 }
 
 /// Returns the validator whose turn it is to write the next archive file.
 fn next_writer(cluster: &Cluster) -> String {
-    let (now, interval) = (status(cluster), wmall_ledger::Parameters::default().checkpoint_interval);
+    let (now, interval) = (
+        status(cluster),
+        wmall_ledger::Parameters::default().checkpoint_interval,
+    );
     let first = Sequence(now["persisted_height"].as_u64().unwrap() + 1);
-    let is_next = |v: &&Value| turn_delay_ms(first, v["seat"].as_u64().unwrap() as u16, 4, interval) == 0;
-    now["validators"].as_array().unwrap().iter().find(is_next).unwrap()["name"].as_str().unwrap().into()
+    let is_next =
+        |v: &&Value| turn_delay_ms(first, v["seat"].as_u64().unwrap() as u16, 4, interval) == 0;
+    now["validators"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(is_next)
+        .unwrap()["name"]
+        .as_str()
+        .unwrap()
+        .into()
 }
 
 /// Returns the primary's name and the current view.
@@ -80,14 +108,26 @@ fn primary(cluster: &Cluster) -> (String, u64) {
     let now = status(cluster);
     let view = now["view"].as_u64().unwrap();
     let is_it = |v: &&Value| v["seat"].as_u64() == Some(view % 4);
-    (now["validators"].as_array().unwrap().iter().find(is_it).unwrap()["name"].as_str().unwrap().into(), view)
+    (
+        now["validators"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(is_it)
+            .unwrap()["name"]
+            .as_str()
+            .unwrap()
+            .into(),
+        view,
+    )
 }
 
 /// Waits until a validator's status satisfies `holds`.
 fn wait_for(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) {
     wait_until(validator, LONG, || {
         let all = status(cluster)["validators"].clone();
-        all.as_array().is_some_and(|all| all.iter().any(|v| v["name"] == validator && holds(v)))
+        all.as_array()
+            .is_some_and(|all| all.iter().any(|v| v["name"] == validator && holds(v)))
     });
 }
 
@@ -101,10 +141,15 @@ fn said(cluster: &Cluster, validator: &str, what: &str) -> usize {
 #[ignore = "soak: takes a minute or more"]
 fn every_block_is_in_the_store_once_and_proves_itself() {
     let cluster = up("1000", SNAPSHOT);
-    let genesis = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap();
+    let genesis = GenesisFiles::new(&cluster.folder().join("genesis"))
+        .load()
+        .unwrap();
     let id = genesis.id();
-    let [long, short] =
-        [wmall_archive::long_bucket(&id), wmall_archive::short_bucket(&id)].map(Result::unwrap);
+    let [long, short] = [
+        wmall_archive::long_bucket(&id),
+        wmall_archive::short_bucket(&id),
+    ]
+    .map(Result::unwrap);
     // Archiving continues after killing the next segment's writer, a data node and the metadata leader.
     let (old, old_at) = grow_to(&cluster, SEGMENT);
     let (leader, writer) = (cluster.leader(), next_writer(&cluster));
@@ -120,7 +165,12 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let junk = cluster.write("junk", &[9; 5000]);
     let junk_file = cluster.put(&junk, &[]).parse().unwrap();
     let forge = |bucket: &str, kind, first, last| {
-        let name = ArchiveName { kind, last: Sequence(last), first: Sequence(first), file: junk_file };
+        let name = ArchiveName {
+            kind,
+            last: Sequence(last),
+            first: Sequence(first),
+            file: junk_file,
+        };
         cluster.run(&["put", &junk, &format!("{bucket}/{name}")]);
     };
     forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT - 10);
@@ -132,18 +182,30 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     // invalid files.
     wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
     assert!(said(&cluster, &writer, "replayed blocks from the archive") > 0);
-    assert_eq!(said(&cluster, &writer, "skipping an invalid segment in the archive"), 2, "each name once");
+    assert_eq!(
+        said(
+            &cluster,
+            &writer,
+            "skipping an invalid segment in the archive"
+        ),
+        2,
+        "each name once"
+    );
 
     // The writer of a segment is killed while it cannot upload the file. Another validator takes over.
     let down = ["data-1", "data-2", "data-3", "data-4"];
-    down.iter().for_each(|node| cluster.devnet("kill", node, &[]));
+    down.iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
     let full = height(&cluster, "height") + SEGMENT;
     grow_to(&cluster, full);
     assert!(height(&cluster, "persisted_height") < full);
     let writer = next_writer(&cluster);
     cluster.devnet("kill", &writer, &[]);
-    down.iter().for_each(|node| cluster.devnet("start", node, &[]));
-    wait_until("another one has brought it in", LONG, || height(&cluster, "persisted_height") >= full);
+    down.iter()
+        .for_each(|node| cluster.devnet("start", node, &[]));
+    wait_until("another one has brought it in", LONG, || {
+        height(&cluster, "persisted_height") >= full
+    });
     cluster.devnet("start", &writer, &[]);
     // Segments do not depend on which validator was the primary.
     let (primary, view) = primary(&cluster);
@@ -151,18 +213,28 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let (transaction, at) = grow_to(&cluster, 4 * SEGMENT + 5);
     assert!(self::primary(&cluster).1 > view);
     cluster.devnet("start", &primary, &[]);
-    wait_until("all is archived", LONG, || height(&cluster, "persisted_height") >= at);
+    wait_until("all is archived", LONG, || {
+        height(&cluster, "persisted_height") >= at
+    });
     // A validator counts a file as archived only if it has produced the same bytes itself.
     for validator in 1..=4 {
-        wait_for(&cluster, &format!("validator-{validator}"), |v| v["persisted_height"].as_u64() >= Some(at));
+        wait_for(&cluster, &format!("validator-{validator}"), |v| {
+            v["persisted_height"].as_u64() >= Some(at)
+        });
     }
     let segments = files(&cluster, long.as_str(), Kind::Segment);
-    let segments: Vec<_> = segments.into_iter().filter(|name| name.file != junk_file).collect();
+    let segments: Vec<_> = segments
+        .into_iter()
+        .filter(|name| name.file != junk_file)
+        .collect();
     assert!(segments.len() >= 4, "{segments:?}");
     let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
     let mut next = Sequence(1);
     for name in &segments {
-        assert_eq!(name.first, next, "each block is in one segment: {segments:?}");
+        assert_eq!(
+            name.first, next,
+            "each block is in one segment: {segments:?}"
+        );
         next = name.last.next();
         let path = cluster.path("segment");
         cluster.run(&["get", &name.file.to_string(), "-O", &path]);
@@ -174,16 +246,32 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         let last = last.unwrap();
         assert_eq!(last.sequence, name.last);
         // The segment's proof links its last block to a checkpoint signed by a quorum.
-        let proof = proofs.iter().find(|proof| proof.last == name.last).expect("a proof of each segment");
+        let proof = proofs
+            .iter()
+            .find(|proof| proof.last == name.last)
+            .expect("a proof of each segment");
         cluster.run(&["get", &proof.file.to_string(), "-O", &path]);
         let proof: SegmentProof = decode(&std::fs::read(&path).unwrap()).unwrap();
         let light = LightClient::new(&genesis).unwrap();
-        light.check_block((last.sequence, &last.hash()), &proof.path, &proof.checkpoint, &Zip215).unwrap();
+        light
+            .check_block(
+                (last.sequence, &last.hash()),
+                &proof.path,
+                &proof.checkpoint,
+                &Zip215,
+            )
+            .unwrap();
     }
-    wait_until("one tail is left", LONG, || files(&cluster, short.as_str(), Kind::Tail).len() <= 1);
+    wait_until("one tail is left", LONG, || {
+        files(&cluster, short.as_str(), Kind::Tail).len() <= 1
+    });
 
     // Ingesting a file twice stores its parts on the chain only once.
-    let key = cluster.folder().join("accounts/operator.key").display().to_string();
+    let key = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
     let file = cluster.write("file", &wmall_tests::bytes(5, 300_000));
     let ingest = ["chain", "ingest", "--key", &key, "--check", &file];
     let sent = [cluster.json(&ingest), cluster.json(&ingest)].map(|files| files[0]["sent"].clone());
@@ -203,47 +291,96 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let beyond = newest_snapshot.last.0 + SNAPSHOT;
     forge(short.as_str(), Kind::Snapshot, beyond, beyond);
     // Purge one of the snapshot's files, so that it must come from another validator.
-    let history = files(&cluster, short.as_str(), Kind::History).pop().unwrap();
+    let history = files(&cluster, short.as_str(), Kind::History)
+        .pop()
+        .unwrap();
     assert_eq!(history.last, newest_snapshot.last);
     cluster.run(&["rm", "--purge", &format!("{short}/{history}")]);
     // Plant an invalid, oversized proof that sorts before the checkpoint's real proof.
     let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
-    let proof = proofs.iter().find(|proof| proof.last == newest_snapshot.last).unwrap();
+    let proof = proofs
+        .iter()
+        .find(|proof| proof.last == newest_snapshot.last)
+        .unwrap();
     let path = cluster.write("no-proof", &wmall_tests::bytes(0, 2 << 20));
-    let before = ArchiveName { first: Sequence(0), file: cluster.put(&path, &[]).parse().unwrap(), ..*proof };
+    let before = ArchiveName {
+        first: Sequence(0),
+        file: cluster.put(&path, &[]).parse().unwrap(),
+        ..*proof
+    };
     cluster.put(&path, &[&format!("{long}/{before}")]);
     cluster.devnet("kill", "validator-3", &[]);
     let program = env!("CARGO_BIN_EXE_byzantine_node");
     let liar_name = asked_first(&cluster, &newest_snapshot.file.to_string());
     let liar = ByzantineNode::instead_of(&cluster, &liar_name, program, &["wrong-bytes"]);
     cluster.devnet("start", "validator-3", &["--wipe"]);
-    wait_for(&cluster, "validator-3", |v| v["height"].as_u64() >= Some(at));
+    wait_for(&cluster, "validator-3", |v| {
+        v["height"].as_u64() >= Some(at)
+    });
     // A validator that had not yet seen the file in the store may have uploaded it again.
     let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
     assert!(is_back || said(&cluster, "validator-3", "fetched it from a peer") > 0);
-    assert!(said(&cluster, "validator-3", "restored the state from a snapshot in the archive") > 0);
-    assert!(said(&cluster, "validator-3", "fails its hash check; trying another node") > 0);
+    assert!(
+        said(
+            &cluster,
+            "validator-3",
+            "restored the state from a snapshot in the archive"
+        ) > 0
+    );
+    assert!(
+        said(
+            &cluster,
+            "validator-3",
+            "fails its hash check; trying another node"
+        ) > 0
+    );
     drop(liar);
     cluster.devnet("start", &liar_name, &[]);
-    assert!(said(&cluster, "validator-3", "skipping an unusable snapshot in the archive") > 0);
+    assert!(
+        said(
+            &cluster,
+            "validator-3",
+            "skipping an unusable snapshot in the archive"
+        ) > 0
+    );
     // The rejoin starts a new epoch in the middle of a segment, which must still be identical on all
     // validators.
-    wait_for(&cluster, "validator-3", |v| v["state"] == "active" && v["epoch"].as_u64() >= Some(1));
+    wait_for(&cluster, "validator-3", |v| {
+        v["state"] == "active" && v["epoch"].as_u64() >= Some(1)
+    });
     // A segment's name contains its hash, so equal names mean that all validators produced the same bytes.
     wait_until("all make the same segment again", LONG, || {
         grow_to(&cluster, height(&cluster, "height") + SEGMENT / 2);
         let segments = files(&cluster, long.as_str(), Kind::Segment);
-        let newest = segments.iter().rfind(|name| name.file != junk_file).unwrap().to_string();
+        let newest = segments
+            .iter()
+            .rfind(|name| name.file != junk_file)
+            .unwrap()
+            .to_string();
         (1..=4).all(|n| said(&cluster, &format!("validator-{n}"), &newest) > 0)
     });
 
     // The other validators prune archived blocks, and every block stays readable with its proof.
-    wait_for(&cluster, "validator-1", |v| v["first_block"].as_u64() > Some(old_at));
-    assert_eq!(cluster.json(&["chain", "audit", "--to", &at.to_string()])["blocks"], at);
+    wait_for(&cluster, "validator-1", |v| {
+        v["first_block"].as_u64() > Some(old_at)
+    });
+    assert_eq!(
+        cluster.json(&["chain", "audit", "--to", &at.to_string()])["blocks"],
+        at
+    );
     for (transaction, at) in [(&transaction, at), (&old, old_at)] {
         let folder = export(&cluster, at);
         let height = at.to_string();
-        let verify = ["chain", "verify", "--height", &height, "--from", &folder, "--tx", transaction];
+        let verify = [
+            "chain",
+            "verify",
+            "--height",
+            &height,
+            "--from",
+            &folder,
+            "--tx",
+            transaction,
+        ];
         let trust = cluster.path("trust");
         cluster.run(&[&verify[..], &["--save", &trust]].concat());
         cluster.run(&[&verify[..], &["--trust", &trust]].concat());
@@ -261,21 +398,41 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         assert!((0..bytes.len()).all(|at| !proves(&genesis, &flipped(&bytes, at), &ends)));
         // Only the final checkpoints of epochs before the block's own are verified; later ones are not
         // needed.
-        let of_it = decode::<FinalBlock>(&bytes).unwrap().checkpoint.checkpoint.epoch.0 > 0;
+        let of_it = decode::<FinalBlock>(&bytes)
+            .unwrap()
+            .checkpoint
+            .checkpoint
+            .epoch
+            .0
+            > 0;
         assert!(!of_it || (0..ends.len()).all(|at| !proves(&genesis, &bytes, &flipped(&ends, at))));
     }
     // A trusted checkpoint that was saved much earlier is still part of the chain.
     let (end, trust) = (at.to_string(), cluster.path("trust"));
-    assert_eq!(cluster.json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"], at);
+    assert_eq!(
+        cluster.json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"],
+        at
+    );
     let mut random = Rng::new(18);
     let mut proven = 0;
     while proven < PROOFS {
         let at = 1 + random.roll(at);
         let block = cluster.json(&["chain", "block", &at.to_string()]);
         // Blocks produced by the timer are empty.
-        let Some(transaction) = block["transactions"][0].as_str() else { continue };
+        let Some(transaction) = block["transactions"][0].as_str() else {
+            continue;
+        };
         let (height, folder) = (at.to_string(), export(&cluster, at));
-        let verify = ["chain", "verify", "--height", &height, "--from", &folder, "--tx", transaction];
+        let verify = [
+            "chain",
+            "verify",
+            "--height",
+            &height,
+            "--from",
+            &folder,
+            "--tx",
+            transaction,
+        ];
         assert_eq!(cluster.json(&verify)["code"], 0);
         proven += 1;
     }
@@ -283,28 +440,45 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
 
 /// Returns the node that readers try first for the first chunk of a file.
 fn asked_first(cluster: &Cluster, file: &str) -> String {
-    let chunk = cluster.json(&["file", "show", file])["chunks"][0].as_str().unwrap().to_string();
+    let chunk = cluster.json(&["file", "show", file])["chunks"][0]
+        .as_str()
+        .unwrap()
+        .to_string();
     let slot = Scheme::Replicated { copies: 3 }.first_slot(&chunk.parse().unwrap());
-    cluster.json(&["chunk", "show", &chunk])[0]["pieces"][slot]["node"].as_str().unwrap().into()
+    cluster.json(&["chunk", "show", &chunk])[0]["pieces"][slot]["node"]
+        .as_str()
+        .unwrap()
+        .into()
 }
 
 /// Returns whether `block` verifies, given the final checkpoints of earlier epochs in `ends`.
 fn proves(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
     let mut light = LightClient::new(genesis).unwrap();
-    let (Ok(found), Ok(ends)) = (decode::<FinalBlock>(block), decode::<Vec<CertifiedCheckpoint>>(ends))
-    else {
+    let (Ok(found), Ok(ends)) = (
+        decode::<FinalBlock>(block),
+        decode::<Vec<CertifiedCheckpoint>>(ends),
+    ) else {
         return false;
     };
     let epoch = found.checkpoint.checkpoint.epoch;
     let needed = ends.iter().filter(|end| end.checkpoint.epoch < epoch);
-    let is_led_there = needed.into_iter().all(|end| light.follow(end, &Zip215).is_ok());
+    let is_led_there = needed
+        .into_iter()
+        .all(|end| light.follow(end, &Zip215).is_ok());
     is_led_there && found.check(&light, &Zip215).is_ok()
 }
 
 /// Exports a block with its proof, and returns the directory.
 fn export(cluster: &Cluster, at: u64) -> String {
     let folder = cluster.path(&format!("export-{at}"));
-    cluster.run(&["chain", "export", "--height", &at.to_string(), "-O", &folder]);
+    cluster.run(&[
+        "chain",
+        "export",
+        "--height",
+        &at.to_string(),
+        "-O",
+        &folder,
+    ]);
     folder
 }
 
@@ -314,7 +488,9 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     const BOUND: u64 = 40;
     let cluster = up(&BOUND.to_string(), SNAPSHOT / 3);
     grow_to(&cluster, 5);
-    wait_until("something is archived", LONG, || height(&cluster, "persisted_height") > 0);
+    wait_until("something is archived", LONG, || {
+        height(&cluster, "persisted_height") > 0
+    });
     let view = height(&cluster, "view");
     let since = Instant::now();
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
@@ -322,54 +498,96 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     }
     // After all validators restart during the storage outage, the chain continues up to the archive bound.
     let validators = ["validator-1", "validator-2", "validator-3", "validator-4"];
-    validators.iter().for_each(|v| cluster.devnet("kill", v, &[]));
-    validators.iter().for_each(|v| cluster.devnet("start", v, &[]));
+    validators
+        .iter()
+        .for_each(|v| cluster.devnet("kill", v, &[]));
+    validators
+        .iter()
+        .for_each(|v| cluster.devnet("start", v, &[]));
     let users = ChainUsers::of(&cluster);
     users.fill_until_the_chain_waits();
-    let (stands_at, persisted) = (height(&cluster, "height"), height(&cluster, "persisted_height"));
-    assert!(persisted > 0 && stands_at == persisted + BOUND, "{stands_at}, archived up to {persisted}");
+    let (stands_at, persisted) = (
+        height(&cluster, "height"),
+        height(&cluster, "persisted_height"),
+    );
+    assert!(
+        persisted > 0 && stands_at == persisted + BOUND,
+        "{stands_at}, archived up to {persisted}"
+    );
     // Restarted at the bound, they still know their height and persisted height.
-    validators.iter().for_each(|v| cluster.devnet("kill", v, &[]));
-    validators.iter().for_each(|v| cluster.devnet("start", v, &[]));
+    validators
+        .iter()
+        .for_each(|v| cluster.devnet("kill", v, &[]));
+    validators
+        .iter()
+        .for_each(|v| cluster.devnet("start", v, &[]));
     wait_until("they are where they were", LONG, || {
         height(&cluster, "persisted_height") == persisted && height(&cluster, "height") == stands_at
     });
     // A wiped validator starts from another validator's snapshot.
     let all = status(&cluster)["validators"].clone();
-    let wiped =
-        all.as_array().unwrap().iter().find(|v| v["seat"] == 3).expect("no primary of the first views");
+    let wiped = all
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|v| v["seat"] == 3)
+        .expect("no primary of the first views");
     let wiped = wiped["name"].as_str().unwrap();
     cluster.devnet("kill", wiped, &[]);
     cluster.devnet("start", wiped, &["--wipe"]);
     wait_for(&cluster, wiped, |v| v["height"] == stands_at);
-    assert_eq!(said(&cluster, wiped, "restored the state from a peer's snapshot"), 1);
+    assert_eq!(
+        said(&cluster, wiped, "restored the state from a peer's snapshot"),
+        1
+    );
     // Outlast both the timeout of calls to the store and the backoff after a failure.
-    wait_until("the store has been away for long", LONG, || since.elapsed() > OUTAGE);
+    wait_until("the store has been away for long", LONG, || {
+        since.elapsed() > OUTAGE
+    });
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("start", node, &[]);
     }
     assert!(users.act() > stands_at, "the chain goes on by itself");
-    assert_eq!(height(&cluster, "view"), view, "nobody was voted out for it");
-    wait_until("all is archived", LONG, || height(&cluster, "persisted_height") >= stands_at);
-    assert_eq!(cluster.json(&["chain", "audit", "--to", &stands_at.to_string()])["blocks"], stands_at);
+    assert_eq!(
+        height(&cluster, "view"),
+        view,
+        "nobody was voted out for it"
+    );
+    wait_until("all is archived", LONG, || {
+        height(&cluster, "persisted_height") >= stands_at
+    });
+    assert_eq!(
+        cluster.json(&["chain", "audit", "--to", &stands_at.to_string()])["blocks"],
+        stands_at
+    );
     assert_only_signed_copies_count(&cluster);
     assert_a_bucket_must_keep_its_files(&cluster);
 }
 
 /// Checks that a file counts as archived only while enough disks attest to it.
 fn assert_only_signed_copies_count(cluster: &Cluster) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
     let store = runtime.block_on(Client::open(&config)).unwrap();
     let file = cluster.put(&cluster.write("signed-for", &[3; 5000]), &["--ack", "all"]);
     let check = || runtime.block_on(store.check(file.parse().unwrap(), Ack::Quorum, 1));
     check().unwrap();
-    let chunk = cluster.json(&["file", "show", &file])["chunks"][0].as_str().unwrap().to_string();
+    let chunk = cluster.json(&["file", "show", &file])["chunks"][0]
+        .as_str()
+        .unwrap()
+        .to_string();
     let pieces = cluster.json(&["chunk", "show", &chunk])[0]["pieces"].clone();
-    let two: Vec<&str> = (0..2).map(|slot| pieces[slot]["node"].as_str().unwrap()).collect();
-    two.iter().for_each(|node| cluster.devnet("kill", node, &[]));
+    let two: Vec<&str> = (0..2)
+        .map(|slot| pieces[slot]["node"].as_str().unwrap())
+        .collect();
+    two.iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
     assert_eq!(check().unwrap_err().code(), ErrorCode::TooFewReceipts);
-    two.iter().for_each(|node| cluster.devnet("start", node, &[]));
+    two.iter()
+        .for_each(|node| cluster.devnet("start", node, &[]));
     wait_until("they sign again", LONG, || check().is_ok());
     runtime.block_on(store.close());
 }
@@ -381,27 +599,71 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
     let genesis = cluster.path("other-genesis");
     let new_key = |name: &str| {
         let key = cluster.path(name);
-        (cluster.json(&["chain", "key", "new", &key])["key"].as_str().unwrap().to_string(), key)
+        (
+            cluster.json(&["chain", "key", "new", &key])["key"]
+                .as_str()
+                .unwrap()
+                .to_string(),
+            key,
+        )
     };
     let council = new_key("council.key").0;
-    cluster.run(&["chain", "genesis", "new", "--dir", &genesis, "--archive", "--council", &council]);
+    cluster.run(&[
+        "chain",
+        "genesis",
+        "new",
+        "--dir",
+        &genesis,
+        "--archive",
+        "--council",
+        &council,
+    ]);
     let keys = ["a.key", "b.key", "c.key", "d.key"].map(|name| new_key(name).1);
     for (n, key) in keys.iter().enumerate() {
         let address = format!("127.0.0.1:{}", n + 1);
-        cluster.run(&["chain", "genesis", "add", "--dir", &genesis, "--key", key, "--address", &address]);
+        cluster.run(&[
+            "chain",
+            "genesis",
+            "add",
+            "--dir",
+            &genesis,
+            "--key",
+            key,
+            "--address",
+            &address,
+        ]);
     }
     let id = GenesisFiles::new(Path::new(&genesis)).load().unwrap().id();
     let long = wmall_archive::long_bucket(&id).unwrap().to_string();
     cluster.run(&["bucket", "create", &long]);
-    cluster.run(&["bucket", "create", wmall_archive::short_bucket(&id).unwrap().as_str()]);
+    cluster.run(&[
+        "bucket",
+        "create",
+        wmall_archive::short_bucket(&id).unwrap().as_str(),
+    ]);
     let (data, store) = (cluster.path("other-data"), cluster.config());
-    let validator = Beside::like(&home.join("validator.toml"), &home.join("other.toml"), |raw| {
-        let changes = [("genesis", &genesis), ("key", &keys[0]), ("data_dir", &data), ("archive", &store)];
-        changes.into_iter().for_each(|(name, value)| drop(raw.insert(name.into(), value.as_str().into())));
-    });
+    let validator = Beside::like(
+        &home.join("validator.toml"),
+        &home.join("other.toml"),
+        |raw| {
+            let changes = [
+                ("genesis", &genesis),
+                ("key", &keys[0]),
+                ("data_dir", &data),
+                ("archive", &store),
+            ];
+            changes
+                .into_iter()
+                .for_each(|(name, value)| drop(raw.insert(name.into(), value.as_str().into())));
+        },
+    );
     wait_until("it says what is wrong", LONG, || {
-        validator.log().contains("has a retention period of less than one year")
+        validator
+            .log()
+            .contains("has a retention period of less than one year")
     });
     cluster.run(&["bucket", "set", &long, "--retain", "10years"]);
-    wait_until("it archives", LONG, || validator.log().contains("archiving has resumed"));
+    wait_until("it archives", LONG, || {
+        validator.log().contains("archiving has resumed")
+    });
 }

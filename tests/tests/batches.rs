@@ -7,11 +7,16 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use rustix::process::Signal;
 use wmall_client::{Client, ClientConfig, PutOptions, PutSummary, Source};
-use wmall_proto::rpc::batch::{MAX_DATA_ITEMS, MAX_METADATA_ITEMS, MAX_PIECE_BYTES, Write, Written};
-use wmall_proto::rpc::{
-    Ack, Condition, DataRequest, MetadataRequest, NameCommand, PutRequest, ReadRequest, Request, Response,
+use wmall_proto::rpc::batch::{
+    MAX_DATA_ITEMS, MAX_METADATA_ITEMS, MAX_PIECE_BYTES, Write, Written,
 };
-use wmall_proto::{BucketName, ChunkId, ErrorCode, ObjectName, PoolId, RequestId, RpcError, UploadId};
+use wmall_proto::rpc::{
+    Ack, Condition, DataRequest, MetadataRequest, NameCommand, PutRequest, ReadRequest, Request,
+    Response,
+};
+use wmall_proto::{
+    BucketName, ChunkId, ErrorCode, ObjectName, PoolId, RequestId, RpcError, UploadId,
+};
 use wmall_runtime::clock::now_ms;
 use wmall_tests::byzantine::ByzantineNode;
 use wmall_tests::{Cluster, bytes};
@@ -29,33 +34,71 @@ fn content(n: usize) -> Vec<u8> {
 }
 
 fn to(place: &str) -> PutOptions {
-    PutOptions { object: Some(object(place)), ..PutOptions::default() }
+    PutOptions {
+        object: Some(object(place)),
+        ..PutOptions::default()
+    }
 }
 
 async fn connect(config: &str) -> Client {
-    Client::connect(&ClientConfig::load(Path::new(config)).unwrap()).await.unwrap()
+    Client::connect(&ClientConfig::load(Path::new(config)).unwrap())
+        .await
+        .unwrap()
 }
 
-async fn put_all(client: &Client, files: Vec<(PutOptions, Vec<u8>)>) -> Vec<Result<PutSummary, ErrorCode>> {
-    client.put_many(stream::iter(files)).map(|result| result.map_err(|e| e.code())).collect().await
+async fn put_all(
+    client: &Client,
+    files: Vec<(PutOptions, Vec<u8>)>,
+) -> Vec<Result<PutSummary, ErrorCode>> {
+    client
+        .put_many(stream::iter(files))
+        .map(|result| result.map_err(|e| e.code()))
+        .collect()
+        .await
 }
 
 async fn get_all(client: &Client, places: &[String]) -> Vec<Result<Vec<u8>, ErrorCode>> {
-    let sources = places.iter().map(|place| object(place)).map(|(bucket, name)| Source::Object(bucket, name));
+    let sources = places
+        .iter()
+        .map(|place| object(place))
+        .map(|(bucket, name)| Source::Object(bucket, name));
     let read = async |download: Result<wmall_client::Download, wmall_client::ClientError>| {
         let mut content = Vec::new();
-        download.map_err(|e| e.code())?.copy_to(&mut content, None).await.map_err(|e| e.code())?;
+        download
+            .map_err(|e| e.code())?
+            .copy_to(&mut content, None)
+            .await
+            .map_err(|e| e.code())?;
         Ok(content)
     };
-    client.get_many(stream::iter(sources)).then(read).collect().await
+    client
+        .get_many(stream::iter(sources))
+        .then(read)
+        .collect()
+        .await
 }
 
 /// Stores the files `numbers` under `prefix`, and reads them back.
 async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usize>) {
     let places: Vec<String> = numbers.clone().map(|n| format!("{prefix}{n}")).collect();
-    let files = places.iter().zip(numbers.clone()).map(|(place, n)| (to(place), content(n))).collect();
-    assert_eq!(put_all(client, files).await.into_iter().find(Result::is_err), None);
-    assert!(get_all(client, &places).await.into_iter().eq(numbers.map(|n| Ok(content(n)))));
+    let files = places
+        .iter()
+        .zip(numbers.clone())
+        .map(|(place, n)| (to(place), content(n)))
+        .collect();
+    assert_eq!(
+        put_all(client, files)
+            .await
+            .into_iter()
+            .find(Result::is_err),
+        None
+    );
+    assert!(
+        get_all(client, &places)
+            .await
+            .into_iter()
+            .eq(numbers.map(|n| Ok(content(n))))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,7 +115,11 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     let (client, before) = (connect(&cluster.config()).await, singles());
     round_trip(&client, "b/new-", 100..1100).await;
     for (after, before) in singles().into_iter().zip(before) {
-        assert!(after - before < 500, "1,000 files took {} single calls of one kind", after - before);
+        assert!(
+            after - before < 500,
+            "1,000 files took {} single calls of one kind",
+            after - before
+        );
     }
     assert!((1..250).contains(&cluster.calls("write_batch")));
 
@@ -84,10 +131,19 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     // A node that hangs, and one that sends wrong bytes, are failed over item by item.
     cluster.signal("data-1", Signal::STOP);
     let places: Vec<String> = (100..400).map(|n| format!("b/new-{n}")).collect();
-    assert!(get_all(&client, &places).await.into_iter().eq((100..400).map(|n| Ok(content(n)))));
+    assert!(
+        get_all(&client, &places)
+            .await
+            .into_iter()
+            .eq((100..400).map(|n| Ok(content(n))))
+    );
     cluster.signal("data-1", Signal::CONT);
-    let _liar =
-        ByzantineNode::instead_of(&cluster, "data-2", env!("CARGO_BIN_EXE_byzantine_node"), &["wrong-bytes"]);
+    let _liar = ByzantineNode::instead_of(
+        &cluster,
+        "data-2",
+        env!("CARGO_BIN_EXE_byzantine_node"),
+        &["wrong-bytes"],
+    );
     round_trip(&connect(&cluster.config()).await, "b/lied-", 1100..1300).await;
 }
 
@@ -96,10 +152,20 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
     cluster.run(&["bucket", "create", "foreign"]);
     cluster.put(&cluster.write("secret", b"secret"), &["foreign/secret"]);
     cluster.run(&["bucket", "create", "readable"]);
-    let client =
-        connect(&cluster.user("client", "limited", &["b:write", "few:write", "readable:read"])).await;
+    let client = connect(&cluster.user(
+        "client",
+        "limited",
+        &["b:write", "few:write", "readable:read"],
+    ))
+    .await;
     let file = |n: usize| match n % 10 {
-        3 => (PutOptions { condition: Condition::Absent, ..to("b/new-100") }, content(n)),
+        3 => (
+            PutOptions {
+                condition: Condition::Absent,
+                ..to("b/new-100")
+            },
+            content(n),
+        ),
         5 => (to(&format!("readable/{n}")), content(n)),
         7 => (to(&format!("few/{n}")), content(n)),
         // The same chunk several times in one batch, an empty file, and one that is too large for a batch.
@@ -120,8 +186,17 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
     }
     let objects = |bucket| cluster.json(&["bucket", "show", bucket])[0]["objects"].clone();
     assert_eq!((objects("few"), objects("readable")), (5.into(), 0.into()));
-    let place = |n: usize| if n % 10 == 5 { "foreign/secret".into() } else { format!("b/mixed-{n}") };
-    for (n, found) in get_all(&client, &(0..200).map(place).collect::<Vec<_>>()).await.into_iter().enumerate()
+    let place = |n: usize| {
+        if n % 10 == 5 {
+            "foreign/secret".into()
+        } else {
+            format!("b/mixed-{n}")
+        }
+    };
+    for (n, found) in get_all(&client, &(0..200).map(place).collect::<Vec<_>>())
+        .await
+        .into_iter()
+        .enumerate()
     {
         match n % 10 {
             3 | 7 => assert_eq!(found, Err(ErrorCode::NotFound)),
@@ -140,78 +215,156 @@ struct Raw {
 }
 
 impl Raw {
-    async fn call(&self, request: impl Into<Request>, body: Vec<u8>) -> Result<Response, ErrorCode> {
+    async fn call(
+        &self,
+        request: impl Into<Request>,
+        body: Vec<u8>,
+    ) -> Result<Response, ErrorCode> {
         let request = request.into();
-        let target = if matches!(request, Request::Data(_)) { &self.data } else { &self.leader };
+        let target = if matches!(request, Request::Data(_)) {
+            &self.data
+        } else {
+            &self.leader
+        };
         let mut call = self.endpoint.open(target, &request, TIMEOUT).await.unwrap();
         let _ = call.write(body.into()).await;
-        call.finish().await.map(|reply| reply.response).map_err(|e| e.code)
+        call.finish()
+            .await
+            .map(|reply| reply.response)
+            .map_err(|e| e.code)
     }
 
     fn put(&self, content: &[u8]) -> PutRequest {
         let (topology, chunk, pool) = (self.client.topology(), ChunkId::of(content), PoolId(1));
         let (_, row) = topology.row_of(pool, &chunk).unwrap();
-        let slot = row.slots.iter().position(|disk| topology.node_of(*disk).unwrap().name == self.data.node);
+        let slot = row
+            .slots
+            .iter()
+            .position(|disk| topology.node_of(*disk).unwrap().name == self.data.node);
         let (upload, length) = (UploadId::new(now_ms(), [3; 10]), content.len() as u32);
         let (row_version, slot, relay) = (row.version, slot.unwrap() as u8, vec![0, 1, 2, 2, 9]);
-        PutRequest { upload, pool, chunk, length, row_version, slot, relay, ack: Ack::All, shard: None }
+        PutRequest {
+            upload,
+            pool,
+            chunk,
+            length,
+            row_version,
+            slot,
+            relay,
+            ack: Ack::All,
+            shard: None,
+        }
     }
 }
 
 fn codes<T>(results: &[Result<T, RpcError>]) -> Vec<Option<ErrorCode>> {
-    results.iter().map(|result| result.as_ref().err().map(|e| e.code)).collect()
+    results
+        .iter()
+        .map(|result| result.as_ref().err().map(|e| e.code))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_check_every_item_and_every_limit() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    cluster.wait_status("the leader has set the feature level", TIMEOUT, |s| s["feature_level"] != 0);
+    cluster.wait_status("the leader has set the feature level", TIMEOUT, |s| {
+        s["feature_level"] != 0
+    });
     cluster.run(&["bucket", "create", "b"]);
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
     let client = Client::connect(&config).await.unwrap();
-    let (member, node) = (&config.metadata[0], client.topology().nodes.values().next().unwrap().clone());
+    let (member, node) = (
+        &config.metadata[0],
+        client.topology().nodes.values().next().unwrap().clone(),
+    );
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir).unwrap()).unwrap();
-    let (leader, data) =
-        (Target::metadata(&member.name, &member.address), Target::data(&node.name, &node.address));
-    let raw = Raw { client, endpoint, leader, data };
+    let (leader, data) = (
+        Target::metadata(&member.name, &member.address),
+        Target::data(&node.name, &node.address),
+    );
+    let raw = Raw {
+        client,
+        endpoint,
+        leader,
+        data,
+    };
     chunks_are_checked(&raw).await;
     retried_writes_take_effect_once(&raw).await;
 
     let (put, large) = (raw.put(b"x"), raw.put(&bytes(1, MAX_PIECE_BYTES)));
-    let read = ReadRequest { pool: put.pool, chunk: put.chunk, disk: None, slot: None, offset: 0, length: 1 };
-    let write =
-        Write::Name(RequestId::new(now_ms(), [0; 10]), NameCommand::Repin(wmall_proto::FileId([0; 32])));
+    let read = ReadRequest {
+        pool: put.pool,
+        chunk: put.chunk,
+        disk: None,
+        slot: None,
+        offset: 0,
+        length: 1,
+    };
+    let write = Write::Name(
+        RequestId::new(now_ms(), [0; 10]),
+        NameCommand::Repin(wmall_proto::FileId([0; 32])),
+    );
     for request in [
         Request::from(DataRequest::PutBatch(vec![put.clone(); MAX_DATA_ITEMS + 1])),
         DataRequest::PutBatch(vec![large; 9]).into(),
-        DataRequest::PutBatch(vec![PutRequest { length: u32::MAX, ..put.clone() }; 2]).into(),
+        DataRequest::PutBatch(vec![
+            PutRequest {
+                length: u32::MAX,
+                ..put.clone()
+            };
+            2
+        ])
+        .into(),
         DataRequest::ReadBatch(vec![read; MAX_DATA_ITEMS + 1]).into(),
         MetadataRequest::WriteBatch(vec![write; MAX_METADATA_ITEMS + 1]).into(),
         MetadataRequest::Resolve(vec![object("b/x"); MAX_METADATA_ITEMS + 1]).into(),
     ] {
-        assert_eq!(raw.call(request, Vec::new()).await, Err(ErrorCode::OutOfBounds));
+        assert_eq!(
+            raw.call(request, Vec::new()).await,
+            Err(ErrorCode::OutOfBounds)
+        );
     }
     for body in [&b"x"[..], b"xxx"] {
         assert_eq!(
-            raw.call(DataRequest::PutBatch(vec![put.clone(); 2]), body.into()).await,
+            raw.call(DataRequest::PutBatch(vec![put.clone(); 2]), body.into())
+                .await,
             Err(ErrorCode::BadRequest)
         );
     }
 }
 
 async fn chunks_are_checked(raw: &Raw) {
-    let contents = [content(1), content(2), content(3), bytes(4, MAX_PIECE_BYTES + 1), content(5)];
+    let contents = [
+        content(1),
+        content(2),
+        content(3),
+        bytes(4, MAX_PIECE_BYTES + 1),
+        content(5),
+    ];
     let mut puts = contents.each_ref().map(|content| raw.put(content));
 
     puts[2].row_version += 1;
     let mut body = contents.concat();
     body[contents[0].len()] ^= 1;
-    let Ok(Response::PutBatch(results)) = raw.call(DataRequest::PutBatch(puts.to_vec()), body).await else {
+    let Ok(Response::PutBatch(results)) =
+        raw.call(DataRequest::PutBatch(puts.to_vec()), body).await
+    else {
         panic!()
     };
-    let failed = [ErrorCode::HashMismatch, ErrorCode::StaleRow, ErrorCode::OutOfBounds].map(Some);
+    let failed = [
+        ErrorCode::HashMismatch,
+        ErrorCode::StaleRow,
+        ErrorCode::OutOfBounds,
+    ]
+    .map(Some);
     assert_eq!(codes(&results), [&[None][..], &failed, &[None]].concat());
-    assert!(results.iter().flatten().all(|outcome| outcome.receipts.len() == 3), "one receipt per slot");
+    assert!(
+        results
+            .iter()
+            .flatten()
+            .all(|outcome| outcome.receipts.len() == 3),
+        "one receipt per slot"
+    );
 
     let read = |put: &PutRequest| ReadRequest {
         pool: put.pool,
@@ -222,24 +375,41 @@ async fn chunks_are_checked(raw: &Raw) {
         length: u32::MAX,
     };
     let reads = DataRequest::ReadBatch(puts.iter().map(read).collect());
-    let Ok(Response::ReadBatch(lengths)) = raw.call(reads, Vec::new()).await else { panic!() };
-    assert_eq!(codes(&lengths), [&[None][..], &[Some(ErrorCode::NotFound); 3], &[None]].concat());
+    let Ok(Response::ReadBatch(lengths)) = raw.call(reads, Vec::new()).await else {
+        panic!()
+    };
+    assert_eq!(
+        codes(&lengths),
+        [&[None][..], &[Some(ErrorCode::NotFound); 3], &[None]].concat()
+    );
 
     // A claim yields a receipt only for a piece that is stored.
     assert!(matches!(
-        raw.call(DataRequest::ClaimPiece(raw.put(&contents[0])), Vec::new()).await,
+        raw.call(DataRequest::ClaimPiece(raw.put(&contents[0])), Vec::new())
+            .await,
         Ok(Response::Put(_))
     ));
     assert_eq!(
-        raw.call(DataRequest::ClaimPiece(raw.put(&contents[1])), Vec::new()).await,
+        raw.call(DataRequest::ClaimPiece(raw.put(&contents[1])), Vec::new())
+            .await,
         Err(ErrorCode::NotFound)
     );
 }
 
 async fn retried_writes_take_effect_once(raw: &Raw) {
-    let put = async || raw.client.put(&mut &b"content"[..], &to("b/x")).await.unwrap();
+    let put = async || {
+        raw.client
+            .put(&mut &b"content"[..], &to("b/x"))
+            .await
+            .unwrap()
+    };
     let (bucket, name) = object("b/x");
-    let command = NameCommand::Remove { bucket, name, condition: Condition::None, purge: false };
+    let command = NameCommand::Remove {
+        bucket,
+        name,
+        condition: Condition::None,
+        purge: false,
+    };
     let request = RequestId::new(now_ms(), [1; 10]);
     let batch = MetadataRequest::WriteBatch(vec![Write::Name(request, command.clone()); 2]);
     for _ in 0..2 {
@@ -249,7 +419,11 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
             Ok(Response::Written(vec![Ok(Written::Done); 2]))
         );
     }
-    assert_eq!(raw.call(MetadataRequest::Name { request, command }, Vec::new()).await, Ok(Response::Done));
+    assert_eq!(
+        raw.call(MetadataRequest::Name { request, command }, Vec::new())
+            .await,
+        Ok(Response::Done)
+    );
     assert_eq!(
         get_all(&raw.client, &["b/x".into()]).await,
         [Ok(b"content".to_vec())],
@@ -260,8 +434,10 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cancelled_call_does_not_use_up_the_timeout_of_the_next() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "1"]);
-    let config =
-        ClientConfig { timeout_ms: 3000, ..ClientConfig::load(Path::new(&cluster.config())).unwrap() };
+    let config = ClientConfig {
+        timeout_ms: 3000,
+        ..ClientConfig::load(Path::new(&cluster.config())).unwrap()
+    };
     let client = Client::connect(&config).await.unwrap();
     // The response can arrive within the first poll if this thread is preempted.
     assert!((0..100).any(|_| futures_util::FutureExt::now_or_never(client.buckets()).is_none()));

@@ -17,7 +17,10 @@ const FULL: usize = 34;
 
 fn ratio(cluster: &Cluster) -> (f64, String) {
     let report = cluster.json(&["capacity"]);
-    (report["ratio_ppm"].as_f64().unwrap() / 1e6, report["level"].as_str().unwrap().to_string())
+    (
+        report["ratio_ppm"].as_f64().unwrap() / 1e6,
+        report["level"].as_str().unwrap().to_string(),
+    )
 }
 
 /// Returns the ratio and level once heartbeats have reported `bytes_put` on every node.
@@ -25,16 +28,36 @@ fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
     wait_until("heartbeats tell of it", LONG, || {
         let status = cluster.json(&["status"]);
         let used = |n: &Value| n["disks"][0]["used_bytes"].as_u64().unwrap();
-        status["nodes"].as_array().unwrap().iter().all(|n| used(n) >= bytes_put)
+        status["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|n| used(n) >= bytes_put)
     });
     ratio(cluster)
 }
 
 #[test]
 fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
-    let options = ["--metadata", "1", "--data", "3", "--disk-bytes", "256M", "--condemned-grace", "1s"];
+    let options = [
+        "--metadata",
+        "1",
+        "--data",
+        "3",
+        "--disk-bytes",
+        "256M",
+        "--condemned-grace",
+        "1s",
+    ];
     // A recent upload's space can be reclaimed only after the upload fence passes it.
-    let chain = ["--validators", "4", "--segment-blocks", "30", "--archive-bound", "40"];
+    let chain = [
+        "--validators",
+        "4",
+        "--segment-blocks",
+        "30",
+        "--archive-bound",
+        "40",
+    ];
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "10s"], &chain].concat());
     cluster.run(&["bucket", "create", "ledger"]);
     let validator = cluster.user("validator", "v1", &["ledger:write"]);
@@ -43,7 +66,18 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         seed += 1;
         let path = cluster.write("in", &bytes(seed, FILE));
         let place = format!("ledger/{name}-{seed}");
-        wmall(&["--config", config, "-q", "put", &path, &place, "--ack", "all", "--chunk-size", "6M"])
+        wmall(&[
+            "--config",
+            config,
+            "-q",
+            "put",
+            &path,
+            &place,
+            "--ack",
+            "all",
+            "--chunk-size",
+            "6M",
+        ])
     };
     // Write as an ordinary user until writes are rejected.
     let config = cluster.config();
@@ -56,25 +90,49 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         let (ratio, level) = settled(&cluster, (files.len() * FILE) as u64);
         let by_hand = (files.len() * FILE * 3) as f64 / (3.0 * 224.0 * f64::from(1 << 20));
         // The excess is the unused end of each full segment, where no piece fitted.
-        assert!((by_hand - 0.01..by_hand + 0.12).contains(&ratio), "{ratio} said, {by_hand} counted");
+        assert!(
+            (by_hand - 0.01..by_hand + 0.12).contains(&ratio),
+            "{ratio} said, {by_hand} counted"
+        );
         seen.push((ratio, level));
         // Nodes learn the level with their next heartbeat. Below the warning level there is no need to wait.
         if ratio > 0.65 {
             std::thread::sleep(Duration::from_millis(1200));
         }
     };
-    assert!(stopped.contains("error[cluster_full]") && stopped.contains("wmall capacity"), "{stopped}");
+    assert!(
+        stopped.contains("error[cluster_full]") && stopped.contains("wmall capacity"),
+        "{stopped}"
+    );
     let (at, level) = ratio(&cluster);
-    assert!((0.90..0.95).contains(&at) && level == "writes_stopped", "{at} {level}");
+    assert!(
+        (0.90..0.95).contains(&at) && level == "writes_stopped",
+        "{at} {level}"
+    );
     let levels: Vec<&str> = seen.iter().map(|(_, l)| l.as_str()).collect();
-    let first = |level: &str| seen.iter().find(|(_, l)| l == level).map_or(9.0, |(r, _)| *r);
-    assert!(first("warning") >= 0.70 && first("danger") >= 0.85 && levels[0] == "safe", "{seen:?}");
-    let summary = cluster.json(&["status"])["summary"].as_str().unwrap().to_string();
+    let first = |level: &str| {
+        seen.iter()
+            .find(|(_, l)| l == level)
+            .map_or(9.0, |(r, _)| *r)
+    };
+    assert!(
+        first("warning") >= 0.70 && first("danger") >= 0.85 && levels[0] == "safe",
+        "{seen:?}"
+    );
+    let summary = cluster.json(&["status"])["summary"]
+        .as_str()
+        .unwrap()
+        .to_string();
     assert!(summary.contains("only validators can write"), "{summary}");
     // Validators may write a little longer.
     let mut more = 0;
     for attempt in 0.. {
-        assert!(attempt < 20, "{} and {more} files are stored: {:?}", files.len(), ratio(&cluster));
+        assert!(
+            attempt < 20,
+            "{} and {more} files are stored: {:?}",
+            files.len(),
+            ratio(&cluster)
+        );
         let output = put(&validator, "v");
         if output.status.success() {
             more += 1;
@@ -91,7 +149,11 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         }
         std::thread::sleep(Duration::from_millis(1200));
     }
-    assert!(more > 0 && ratio(&cluster).0 >= 0.95, "{more} {:?}", ratio(&cluster));
+    assert!(
+        more > 0 && ratio(&cluster).0 >= 0.95,
+        "{more} {:?}",
+        ratio(&cluster)
+    );
     // Then the chain that archives here stalls and reports why.
     let users = ChainUsers::of(&cluster);
     let waiting = users.fill_until_the_chain_waits();
@@ -100,23 +162,43 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     // Lost pieces are still rebuilt.
     cluster.devnet("stop", "data-3", &[]);
     cluster.devnet("start", "data-3", &["--wipe"]);
-    let grades =
-        |s: &Value, names: &[&str]| names.iter().map(|g| s["chunks"][g].as_u64().unwrap()).sum::<u64>();
-    cluster.wait_status("its pieces are missed", LONG, |s| grades(s, &["warning"]) > 0);
+    let grades = |s: &Value, names: &[&str]| {
+        names
+            .iter()
+            .map(|g| s["chunks"][g].as_u64().unwrap())
+            .sum::<u64>()
+    };
+    cluster.wait_status("its pieces are missed", LONG, |s| {
+        grades(s, &["warning"]) > 0
+    });
     let bad = ["warning", "danger", "unavailable", "lost"];
     cluster.wait_status("its disk is full again", LONG, |s| grades(s, &bad) == 0);
-    wait_until("and its heartbeats say so", LONG, || ratio(&cluster).0 >= 0.95);
+    wait_until("and its heartbeats say so", LONG, || {
+        ratio(&cluster).0 >= 0.95
+    });
     // Reads and deletes still work, and deleting frees capacity.
     cluster.run(&["get", &files[0], "-O", &cluster.path("out")]);
     for file in &files[..files.len() / 2] {
         cluster.run(&["rm", file, "--purge"]);
     }
     wait_until("it is safe again", LONG, || ratio(&cluster).1 == "safe");
-    wait_until("everybody may write again", LONG, || put(&config, "d").status.success());
-    assert!(Some(users.act()) > waiting["height"].as_u64(), "the chain goes on by itself");
+    wait_until("everybody may write again", LONG, || {
+        put(&config, "d").status.success()
+    });
+    assert!(
+        Some(users.act()) > waiting["height"].as_u64(),
+        "the chain goes on by itself"
+    );
     let blocks = waiting["height"].clone();
-    assert_eq!(cluster.json(&["chain", "audit", "--to", &blocks.to_string()])["blocks"], blocks);
-    assert_eq!(cluster.json(&["chain", "status"])["view"], waiting["view"], "no primary was replaced for it");
+    assert_eq!(
+        cluster.json(&["chain", "audit", "--to", &blocks.to_string()])["blocks"],
+        blocks
+    );
+    assert_eq!(
+        cluster.json(&["chain", "status"])["view"],
+        waiting["view"],
+        "no primary was replaced for it"
+    );
 }
 
 /// A `reserve_bytes` larger than any volume simulates a metadata node whose volume is full.
@@ -128,7 +210,8 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     cluster.put(&file, &["b/before"]);
     let keep = |member: &str, reserve_bytes: i64| {
         cluster.reconfigure(member, |config| {
-            section(config, "volume").insert("reserve_bytes".into(), reserve_bytes.to_string().into());
+            section(config, "volume")
+                .insert("reserve_bytes".into(), reserve_bytes.to_string().into());
         });
     };
     let finding = || {
@@ -141,14 +224,19 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
         wmall(&["--config", &config, "-q", "put", &file, "b/other"])
     };
     keep("metadata-1", 1 << 60);
-    let named = |f: &Value| f["what"].as_str().is_some_and(|what| what.contains("metadata-1"));
+    let named = |f: &Value| {
+        f["what"]
+            .as_str()
+            .is_some_and(|what| what.contains("metadata-1"))
+    };
     wait_until("the member is named", LONG, || {
         finding().is_some_and(|f| named(&f) && f["severity"] == "warning")
     });
     cluster.put(&file, &["b/second"]);
     keep("metadata-2", 1 << 60);
     let refused = |stderr: &str| {
-        stderr.contains("error[cluster_full]") && stderr.contains("the metadata volume of metadata-")
+        stderr.contains("error[cluster_full]")
+            && stderr.contains("the metadata volume of metadata-")
     };
     wait_until("a quorum is at risk", LONG, || {
         let output = try_to_put();
@@ -156,17 +244,23 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     });
     let is_full = || {
         let findings = cluster.json_any(&["health"]);
-        findings.as_array().is_some_and(|all| all.iter().any(|f| f["code"] == "METADATA_FULL"))
+        findings
+            .as_array()
+            .is_some_and(|all| all.iter().any(|f| f["code"] == "METADATA_FULL"))
     };
     assert!(is_full());
-    cluster.fails(&["bucket", "create", "other"]).expect(1, "cluster_full");
+    cluster
+        .fails(&["bucket", "create", "other"])
+        .expect(1, "cluster_full");
     // Reads, deletes and operator commands still work.
     cluster.run(&["get", "b/before", "-O", &cluster.path("out")]);
     cluster.run(&["rm", "b/before", "--purge"]);
     cluster.run(&["layout", "stage", "data-1/disk-1", "--weight", "90"]);
     cluster.run(&["layout", "revert"]);
     keep("metadata-2", 0);
-    wait_until("everybody may write again", LONG, || try_to_put().status.success());
+    wait_until("everybody may write again", LONG, || {
+        try_to_put().status.success()
+    });
     keep("metadata-1", 0);
     wait_until("the finding goes", LONG, || finding().is_none());
 }

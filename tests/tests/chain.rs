@@ -43,7 +43,16 @@ const LONG: Duration = Duration::from_secs(180);
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
 
 /// Devnet options for four validators and the smallest possible storage cluster.
-const VALIDATORS_ALONE: [&str; 8] = ["--metadata", "1", "--data", "1", "--scheme", "1x", "--validators", "4"];
+const VALIDATORS_ALONE: [&str; 8] = [
+    "--metadata",
+    "1",
+    "--data",
+    "1",
+    "--scheme",
+    "1x",
+    "--validators",
+    "4",
+];
 
 fn up() -> Cluster {
     Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat())
@@ -57,16 +66,21 @@ fn client(cluster: &Cluster) -> ChainClient {
 /// Waits until the status of all four validators satisfies `holds`.
 fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
     cluster.wait_answer(&["chain", "status"], what, LONG, |status| {
-        status["validators"].as_array().is_some_and(|all| all.len() == 4 && all.iter().all(&holds))
+        status["validators"]
+            .as_array()
+            .is_some_and(|all| all.len() == 4 && all.iter().all(&holds))
     });
 }
 
 /// Waits until a receipt's block is final on the first validator, which serves the test's queries.
 fn wait_for_receipt(cluster: &Cluster, receipt: &Value) {
     let height = receipt["height"].as_u64().unwrap();
-    cluster.wait_answer(&["chain", "status"], "the first validator has come as far", LONG, |status| {
-        status["validators"][0]["final_height"].as_u64() >= Some(height)
-    });
+    cluster.wait_answer(
+        &["chain", "status"],
+        "the first validator has come as far",
+        LONG,
+        |status| status["validators"][0]["final_height"].as_u64() >= Some(height),
+    );
 }
 
 fn is_active(validator: &Value) -> bool {
@@ -76,13 +90,26 @@ fn is_active(validator: &Value) -> bool {
 /// Asserts that all validators have the same blocks, which contain each acknowledged transaction exactly
 /// once.
 fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
-    let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64().unwrap();
-    wait_for(cluster, "all have come that far", |v| v["height"].as_u64() >= Some(height));
-    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let height = cluster.json_any(&["chain", "status"])["final_height"]
+        .as_u64()
+        .unwrap();
+    wait_for(cluster, "all have come that far", |v| {
+        v["height"].as_u64() >= Some(height)
+    });
+    let config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let mut chains = Vec::new();
     for validator in &config.validators {
-        let alone = wmall_client::ChainConfig { validators: vec![validator.clone()], ..config.clone() };
+        let alone = wmall_client::ChainConfig {
+            validators: vec![validator.clone()],
+            ..config.clone()
+        };
         let client = ChainClient::new(&alone, LONG).unwrap();
         chains.push(runtime.block_on(async {
             let (client, mut blocks) = (client.any().await.unwrap(), Vec::new());
@@ -93,16 +120,32 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
             blocks
         }));
     }
-    let hashes = |blocks: &Vec<wmall_chain_api::BlockView>| blocks.iter().map(|b| b.hash).collect::<Vec<_>>();
-    assert!(chains.windows(2).all(|pair| hashes(&pair[0]) == hashes(&pair[1])), "the chains differ");
+    let hashes = |blocks: &Vec<wmall_chain_api::BlockView>| {
+        blocks.iter().map(|b| b.hash).collect::<Vec<_>>()
+    };
+    assert!(
+        chains
+            .windows(2)
+            .all(|pair| hashes(&pair[0]) == hashes(&pair[1])),
+        "the chains differ"
+    );
     let mut found = BTreeSet::new();
     for id in chains[0].iter().flat_map(|block| &block.transactions) {
         assert!(found.insert(*id), "{id} was executed twice");
     }
     let lost: Vec<&Hex> = acknowledged.difference(&found).collect();
-    assert!(lost.is_empty(), "{} of {} acknowledged transactions are lost", lost.len(), acknowledged.len());
+    assert!(
+        lost.is_empty(),
+        "{} of {} acknowledged transactions are lost",
+        lost.len(),
+        acknowledged.len()
+    );
     let twice = cluster.json(&["chain", "history", "--topic", "equivocation"]);
-    assert_eq!(twice.as_array().map(Vec::len), Some(0), "a validator has voted twice: {twice}");
+    assert_eq!(
+        twice.as_array().map(Vec::len),
+        Some(0),
+        "a validator has voted twice: {twice}"
+    );
 }
 
 #[test]
@@ -122,23 +165,48 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     // Two of four are not a quorum: the chain halts, and resumes automatically when they return.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     cluster.devnet("kill", VALIDATORS[1], &[]);
-    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
-    let (hasty, key) =
-        (ChainClient::new(&config, Duration::from_secs(3)).unwrap(), KeyFile::generate().unwrap());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let body = Record { topic: "halted".into(), data: Vec::new() }.body();
-    assert!(runtime.block_on(hasty.act(&key, body)).is_err(), "two of four have decided alone");
+    let config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
+    let (hasty, key) = (
+        ChainClient::new(&config, Duration::from_secs(3)).unwrap(),
+        KeyFile::generate().unwrap(),
+    );
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let body = Record {
+        topic: "halted".into(),
+        data: Vec::new(),
+    }
+    .body();
+    assert!(
+        runtime.block_on(hasty.act(&key, body)).is_err(),
+        "two of four have decided alone"
+    );
     std::thread::scope(|scope| {
-        VALIDATORS[..2].iter().for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
+        VALIDATORS[..2]
+            .iter()
+            .for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
     });
     wait_for(&cluster, "the chain goes on", is_active);
-    VALIDATORS.iter().for_each(|v| cluster.devnet("kill", v, &[]));
+    VALIDATORS
+        .iter()
+        .for_each(|v| cluster.devnet("kill", v, &[]));
     std::thread::scope(|scope| {
-        VALIDATORS.iter().for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
+        VALIDATORS
+            .iter()
+            .for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
     });
     wait_for(&cluster, "all come up again", is_active);
     let (_, acknowledged) = load.end();
-    assert!(acknowledged.len() > 20, "{} transactions", acknowledged.len());
+    assert!(
+        acknowledged.len() > 20,
+        "{} transactions",
+        acknowledged.len()
+    );
     assert_one_chain(&cluster, &acknowledged);
 }
 
@@ -165,8 +233,14 @@ fn home(cluster: &Cluster, validator: &str) -> PathBuf {
 /// Kills the third validator, so that every quorum needs `validator`, and then freezes `validator`.
 fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
     cluster.devnet("kill", VALIDATORS[2], &[]);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let mut config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let mut config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
     config.validators.truncate(1);
     let first = ChainClient::new(&config, LONG).unwrap();
     let status = || runtime.block_on(first.statuses()).remove(0).1.unwrap();
@@ -194,24 +268,41 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     // Wiped: it does not vote until a new epoch has made its old votes void.
     cluster.devnet("kill", victim, &[]);
     cluster.devnet("start", victim, &["--wipe"]);
-    wait_for(&cluster, "it has rejoined", |v| is_active(v) && v["epoch"] == 1);
+    wait_for(&cluster, "it has rejoined", |v| {
+        is_active(v) && v["epoch"] == 1
+    });
     // Rolled back to an older data directory: its peers hold votes of its own that it has no record of.
-    let (folder, older) = (home(&cluster, victim).join("data"), home(&cluster, victim).join("older"));
+    let (folder, older) = (
+        home(&cluster, victim).join("data"),
+        home(&cluster, victim).join("older"),
+    );
     cluster.devnet("stop", victim, &[]);
     copy(&folder, &older);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes", is_active);
     let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64();
-    wait_for(&cluster, "blocks with its votes", |v| v["final_height"].as_u64() > height.map(|h| h + 10));
+    wait_for(&cluster, "blocks with its votes", |v| {
+        v["final_height"].as_u64() > height.map(|h| h + 10)
+    });
     halt_behind_votes_of(&cluster, victim);
     cluster.devnet("kill", victim, &[]);
     let newest = home(&cluster, victim).join("newest");
     std::fs::rename(&folder, &newest).unwrap();
     std::fs::rename(&older, &folder).unwrap();
     let config = home(&cluster, victim).join("validator.toml");
-    let check = |path: &Path| wmall(&["--config", &path.display().to_string(), "validator", "check-config"]);
+    let check = |path: &Path| {
+        wmall(&[
+            "--config",
+            &path.display().to_string(),
+            "validator",
+            "check-config",
+        ])
+    };
     let key_file = home(&cluster, victim).join("validator.key");
-    assert_eq!([&config, &key_file].map(|path| check(path).status.code()), [Some(0), Some(78)]);
+    assert_eq!(
+        [&config, &key_file].map(|path| check(path).status.code()),
+        [Some(0), Some(78)]
+    );
     let mut put_back = Beside::run(&config);
     assert_eq!(put_back.code(), 5, "{}", put_back.log());
     // Restore the newest copy, which has all of its votes. Only one validator may rejoin in ten minutes.
@@ -223,7 +314,11 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     // Duplicated: a second validator runs with a copy of the key and its own data directory.
     let twin = home(&cluster, "twin");
     std::fs::create_dir(&twin).unwrap();
-    std::fs::copy(home(&cluster, victim).join("validator.key"), twin.join("validator.key")).unwrap();
+    std::fs::copy(
+        home(&cluster, victim).join("validator.key"),
+        twin.join("validator.key"),
+    )
+    .unwrap();
     let mut twin = Beside::like(&config, &twin.join("validator.toml"), |_| {});
     assert_eq!(twin.code(), 5, "{}", twin.log());
     wait_for(&cluster, "the first one goes on", is_active);
@@ -244,7 +339,11 @@ fn clocks_that_are_an_hour_off_stop_no_chain() {
     wait_for(&cluster, "all take part", is_active);
     let load = Load::begin(&cluster, 2);
     let grows = |what: &str| {
-        let height = || cluster.json_any(&["chain", "status"])["final_height"].as_u64().unwrap_or(0);
+        let height = || {
+            cluster.json_any(&["chain", "status"])["final_height"]
+                .as_u64()
+                .unwrap_or(0)
+        };
         let before = height();
         wait_until(what, LONG, || height() > before + 20);
     };
@@ -267,14 +366,22 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
     let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
     std::fs::write(home.join("rpc.pem"), certified.cert.pem()).unwrap();
     std::fs::write(home.join("rpc.key"), certified.signing_key.serialize_pem()).unwrap();
-    let token = cluster.run(&["chain", "token", &home.join("tokens").display().to_string(), "shop"]);
+    let token = cluster.run(&[
+        "chain",
+        "token",
+        &home.join("tokens").display().to_string(),
+        "shop",
+    ]);
     std::fs::write(home.join("token"), token).unwrap();
     let port = wmall_runtime::ports::free().unwrap().port();
     let rpc = format!(
         "listen = '127.0.0.1:{port}'\n[access]\ncertificate = 'rpc.pem'\nkey = 'rpc.key'\ntokens = 'tokens'"
     );
     validator.insert("rpc".into(), rpc.parse::<toml::Table>().unwrap().into());
-    let mut client: toml::Table = std::fs::read_to_string(cluster.config()).unwrap().parse().unwrap();
+    let mut client: toml::Table = std::fs::read_to_string(cluster.config())
+        .unwrap()
+        .parse()
+        .unwrap();
     let at = home.display();
     let chain = format!(
         "validators = ['127.0.0.1:{port}']\ngenesis = 'genesis'\n[access]\nauthorities = '{at}/rpc.pem'\n\
@@ -295,7 +402,8 @@ fn the_council_replaces_a_machine_under_load() {
     let like = cluster.folder().join("nodes/validator-1/validator.toml");
     let first: std::net::SocketAddr = cluster.address("validator-1").parse().unwrap();
     let address =
-        std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port()).to_string();
+        std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port())
+            .to_string();
     let mut remote = String::new();
     let _fifth = Beside::like(&like, &home.join("validator.toml"), |raw| {
         raw.insert("name".into(), "validator-5".into());
@@ -304,7 +412,10 @@ fn the_council_replaces_a_machine_under_load() {
     });
     // Allow the new machine as a follower, and also the old one for after it leaves the validator set.
     let fifth = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public());
-    let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"].as_str().unwrap().to_string();
+    let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"]
+        .as_str()
+        .unwrap()
+        .to_string();
     for validator in VALIDATORS {
         cluster.reconfigure(validator, |raw| {
             let keys = vec![fifth.to_string(), leaving.clone()];
@@ -314,8 +425,14 @@ fn the_council_replaces_a_machine_under_load() {
     }
     // As a follower, it relays its users' transactions to the validators. They connect over TLS with a token.
     let note = cluster.write("note", b"from afar");
-    let key = cluster.folder().join("accounts/operator.key").display().to_string();
-    let record = ["--config", &remote, "chain", "record", "--key", &key, "--topic", "remote", &note];
+    let key = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
+    let record = [
+        "--config", &remote, "chain", "record", "--key", &key, "--topic", "remote", &note,
+    ];
     let mut last = String::new();
     wait_until("it takes a record", LONG, || {
         let sent = wmall_tests::wmall(&record);
@@ -325,31 +442,66 @@ fn the_council_replaces_a_machine_under_load() {
     // A user's token gives no access to process diagnostics, and the support bundle reports what is missing.
     let bundle = cluster.path("bundle.tar");
     let told = wmall_tests::wmall(&["--config", &remote, "support", "bundle", &bundle]);
-    assert!(String::from_utf8_lossy(&told.stderr).contains("requires an operator token"), "{told:?}");
+    assert!(
+        String::from_utf8_lossy(&told.stderr).contains("requires an operator token"),
+        "{told:?}"
+    );
     std::fs::write(home.join("tokens"), "").unwrap();
     wmall_tests::wmall_fails(&record).expect(77, "denied");
 
-    let council = cluster.folder().join("accounts/operator.key").display().to_string();
+    let council = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
     let decide = |arguments: &[&str]| {
         let file = cluster.path("decision");
         cluster.json(&[&["chain", "council"], arguments, &["--out", &file]].concat());
         let signed = cluster.json(&["chain", "council", "sign", "--key", &council, &file]);
-        assert_eq!((&signed["needed"], signed["signed_by"].as_array().unwrap().len()), (&Value::from(1), 1));
+        assert_eq!(
+            (
+                &signed["needed"],
+                signed["signed_by"].as_array().unwrap().len()
+            ),
+            (&Value::from(1), 1)
+        );
         let decided = cluster.json(&["--timeout", "120s", "chain", "submit", &file]);
         assert_eq!(decided["code"], 0);
         wait_for_receipt(&cluster, &decided);
     };
-    decide(&["parameters", "--set", "max_batches=8", "--set", "max_batch_bytes=4MiB"]);
-    let (ready, key) = (cluster.path("ready"), home.join("validator.key").display().to_string());
-    cluster.run(&["chain", "ready", "--key", &key, "--address", &address, "--out", &ready]);
+    decide(&[
+        "parameters",
+        "--set",
+        "max_batches=8",
+        "--set",
+        "max_batch_bytes=4MiB",
+    ]);
+    let (ready, key) = (
+        cluster.path("ready"),
+        home.join("validator.key").display().to_string(),
+    );
+    cluster.run(&[
+        "chain",
+        "ready",
+        "--key",
+        &key,
+        "--address",
+        &address,
+        "--out",
+        &ready,
+    ]);
     decide(&["seats", "--add", &ready, "--remove", &leaving]);
     wait_until("the new seats", LONG, || {
         let seats = cluster.json_any(&["chain", "seats"]);
-        let all =
-            seats["seats"].as_array().map_or(0, |all| all.iter().filter(|s| s["connected"] == true).count());
+        let all = seats["seats"].as_array().map_or(0, |all| {
+            all.iter().filter(|s| s["connected"] == true).count()
+        });
         seats["epoch"] == 1 && all == 4
     });
-    assert_eq!(cluster.json(&["chain", "council", "parameters"])["max_batches"], 8);
+    assert_eq!(
+        cluster.json(&["chain", "council", "parameters"])["max_batches"],
+        8
+    );
     wait_until("the old one only watches", LONG, || {
         let status = cluster.json_any(&["chain", "status"]);
         status["validators"][0]["state"] == "watching"
@@ -357,12 +509,35 @@ fn the_council_replaces_a_machine_under_load() {
     // With this validator down, the chain continues only if the new one votes. The old one relays
     // transactions.
     cluster.devnet("kill", VALIDATORS[1], &[]);
-    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
-    let first = wmall_client::ChainConfig { validators: config.validators[..1].to_vec(), ..config };
-    let (by_the_old_one, key) = (ChainClient::new(&first, LONG).unwrap(), KeyFile::generate().unwrap());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let body = Record { topic: "relayed".into(), data: Vec::new() }.body();
-    assert_eq!(runtime.block_on(by_the_old_one.act(&key, body)).unwrap().receipt.code, 0);
+    let config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
+    let first = wmall_client::ChainConfig {
+        validators: config.validators[..1].to_vec(),
+        ..config
+    };
+    let (by_the_old_one, key) = (
+        ChainClient::new(&first, LONG).unwrap(),
+        KeyFile::generate().unwrap(),
+    );
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let body = Record {
+        topic: "relayed".into(),
+        data: Vec::new(),
+    }
+    .body();
+    assert_eq!(
+        runtime
+            .block_on(by_the_old_one.act(&key, body))
+            .unwrap()
+            .receipt
+            .code,
+        0
+    );
     cluster.devnet("start", VALIDATORS[1], &[]);
     // The batch size limit is now higher, and the other validators accept such batches.
     let file = cluster.write("long", &wmall_tests::bytes(3, 3_000_000));
@@ -374,7 +549,11 @@ fn the_council_replaces_a_machine_under_load() {
 #[test]
 fn users_transfer_record_and_read_by_commands() {
     let cluster = up();
-    let key = cluster.folder().join("accounts/operator.key").display().to_string();
+    let key = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
     let other = cluster.path("other.key");
     let shown = cluster.json(&["chain", "key", "new", &other]);
     let account = shown["account"].as_str().unwrap();
@@ -382,27 +561,62 @@ fn users_transfer_record_and_read_by_commands() {
     assert_eq!(done["code"], 0);
     wait_for_receipt(&cluster, &done);
     let held = cluster.json(&["chain", "account", &other]);
-    assert_eq!((&held["id"], &held["holdings"][0]["balance"]), (&shown["account"], &Value::from(250)));
+    assert_eq!(
+        (&held["id"], &held["holdings"][0]["balance"]),
+        (&shown["account"], &Value::from(250))
+    );
     let file = cluster.write("note", b"a note");
-    let recorded = cluster.json(&["chain", "record", "--key", &other, "--topic", "notes", &file]);
+    let recorded = cluster.json(&[
+        "chain", "record", "--key", &other, "--topic", "notes", &file,
+    ]);
     wait_for_receipt(&cluster, &recorded);
     let block = cluster.json(&["chain", "block", &recorded["height"].to_string()]);
-    assert!(block["transactions"].as_array().unwrap().contains(&recorded["id"]), "{block}");
-    assert_eq!(cluster.json(&["chain", "tx", recorded["id"].as_str().unwrap()]), recorded);
+    assert!(
+        block["transactions"]
+            .as_array()
+            .unwrap()
+            .contains(&recorded["id"]),
+        "{block}"
+    );
+    assert_eq!(
+        cluster.json(&["chain", "tx", recorded["id"].as_str().unwrap()]),
+        recorded
+    );
     // History by account (sent and received), and by topic.
     let is_indexed = |history: &Value| history.as_array().is_some_and(|entries| entries.len() >= 2);
-    cluster.wait_answer(&["chain", "history", &other], "the index has both", LONG, is_indexed);
+    cluster.wait_answer(
+        &["chain", "history", &other],
+        "the index has both",
+        LONG,
+        is_indexed,
+    );
     let history = cluster.json(&["chain", "history", &other]);
-    let ids: Vec<&Value> = history.as_array().unwrap().iter().map(|entry| &entry["id"]).collect();
+    let ids: Vec<&Value> = history
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|entry| &entry["id"])
+        .collect();
     assert_eq!(ids, [&done["id"], &recorded["id"]]);
     let notes = cluster.json(&["chain", "history", "--topic", "notes"]);
-    assert_eq!((&notes[0]["id"], notes.as_array().unwrap().len()), (&recorded["id"], 1));
+    assert_eq!(
+        (&notes[0]["id"], notes.as_array().unwrap().len()),
+        (&recorded["id"], 1)
+    );
     assert_eq!(notes[0]["data"], "YSBub3Rl");
-    cluster.fails(&["chain", "transfer", "--key", &other, account, "251"]).expect(1, "no_effect");
+    cluster
+        .fails(&["chain", "transfer", "--key", &other, account, "251"])
+        .expect(1, "no_effect");
     // A delayed transfer is proven as ordered well before it takes effect. The idle chain advances when it is
     // due.
     let later = ["--until", "ordered", "--after", "2s"];
-    let placed = cluster.json(&[&["chain", "transfer", "--key", &key, account, "50"], &later[..]].concat());
+    let placed = cluster.json(
+        &[
+            &["chain", "transfer", "--key", &key, account, "50"],
+            &later[..],
+        ]
+        .concat(),
+    );
     assert_eq!(placed["stage"], "ordered");
     wait_until("the units are there", LONG, || {
         cluster.json(&["chain", "account", &other])["holdings"][0]["balance"] == 300
@@ -410,22 +624,50 @@ fn users_transfer_record_and_read_by_commands() {
     // The statement lists every balance change. It is complete, since it hashes to the value in the state.
     let statement = cluster.json(&["chain", "statement", &other]);
     let changes = statement["changes"].as_array().unwrap().iter();
-    let changes: Vec<_> = changes.map(|change| (&change["id"], &change["balance"])).collect();
-    assert_eq!(changes, [(&done["id"], &Value::from(250)), (&placed["id"], &Value::from(300))]);
-    assert!(cluster.run(&["chain", "statement", &other]).contains("(scheduled transfers)"));
+    let changes: Vec<_> = changes
+        .map(|change| (&change["id"], &change["balance"]))
+        .collect();
+    assert_eq!(
+        changes,
+        [
+            (&done["id"], &Value::from(250)),
+            (&placed["id"], &Value::from(300))
+        ]
+    );
+    assert!(
+        cluster
+            .run(&["chain", "statement", &other])
+            .contains("(scheduled transfers)")
+    );
     // A key exported with a passphrase imports as the same key.
-    let (copy, back, phrase) =
-        (cluster.path("copy"), cluster.path("back"), cluster.write("phrase", b"horse\n"));
+    let (copy, back, phrase) = (
+        cluster.path("copy"),
+        cluster.path("back"),
+        cluster.write("phrase", b"horse\n"),
+    );
     let sealed = ["--passphrase-file", &phrase];
     cluster.run(&[&["chain", "key", "export", &other, &copy], &sealed[..]].concat());
     let imported = cluster.json(&[&["chain", "key", "import", &copy, &back], &sealed[..]].concat());
     assert_eq!(imported, shown);
     std::fs::write(&phrase, "donkey").unwrap();
-    let wrong =
-        cluster.fails(&[&["chain", "key", "import", &copy, &cluster.path("x")], &sealed[..]].concat());
+    let wrong = cluster.fails(
+        &[
+            &["chain", "key", "import", &copy, &cluster.path("x")],
+            &sealed[..],
+        ]
+        .concat(),
+    );
     wrong.expect(1, "denied");
-    cluster.fails(&["chain", "tx", account]).expect(1, "not_found");
-    assert_eq!(cluster.json(&["chain", "seats"])["seats"].as_array().unwrap().len(), 4);
+    cluster
+        .fails(&["chain", "tx", account])
+        .expect(1, "not_found");
+    assert_eq!(
+        cluster.json(&["chain", "seats"])["seats"]
+            .as_array()
+            .unwrap()
+            .len(),
+        4
+    );
     found_a_successor(&cluster, &key);
 }
 
@@ -437,7 +679,11 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
     let often = ["--segment-blocks", "20", "--snapshot-blocks", "20"];
     let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &often].concat());
     let load = Load::begin(&cluster, 12);
-    let height = || cluster.json(&["chain", "status"])["height"].as_u64().unwrap_or(0);
+    let height = || {
+        cluster.json(&["chain", "status"])["height"]
+            .as_u64()
+            .unwrap_or(0)
+    };
     for _ in 0..2 {
         cluster.signal("validator-2", Signal::STOP);
         let before = height();
@@ -446,15 +692,37 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
         wait_for(&cluster, "it is back", is_active);
     }
     let (_, acknowledged) = load.end();
-    wait_for(&cluster, "no transaction waits", |v| is_active(v) && v["pool"] == 0);
+    wait_for(&cluster, "no transaction waits", |v| {
+        is_active(v) && v["pool"] == 0
+    });
     assert!(!acknowledged.is_empty());
     // Submit through this validator only.
-    let mut config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
+    let mut config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
     config.validators = vec![config.validators[1].clone()];
-    let (alone, key) = (ChainClient::new(&config, LONG).unwrap(), KeyFile::generate().unwrap());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let body = Record { topic: "again".into(), data: Vec::new() }.body();
-    assert_eq!(runtime.block_on(alone.act(&key, body)).unwrap().receipt.code, 0);
+    let (alone, key) = (
+        ChainClient::new(&config, LONG).unwrap(),
+        KeyFile::generate().unwrap(),
+    );
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let body = Record {
+        topic: "again".into(),
+        data: Vec::new(),
+    }
+    .body();
+    assert_eq!(
+        runtime
+            .block_on(alone.act(&key, body))
+            .unwrap()
+            .receipt
+            .code,
+        0
+    );
 }
 
 /// Follows the guide to create a successor chain from the last state, as is needed after more than a third of
@@ -462,30 +730,80 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
 pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
     let run = |args: &[&str]| {
         let output = wmall(args);
-        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8(output.stdout).unwrap()
     };
-    wait_for(cluster, "all of it is final", |v| v["final_height"] == v["height"]);
-    ["validator-1", "validator-2"].iter().for_each(|lost| cluster.devnet("kill", lost, &[]));
+    wait_for(cluster, "all of it is final", |v| {
+        v["final_height"] == v["height"]
+    });
+    ["validator-1", "validator-2"]
+        .iter()
+        .for_each(|lost| cluster.devnet("kill", lost, &[]));
     let config = cluster.node_config("validator-3").display().to_string();
     let taken = run(&["--config", &config, "validator", "snapshot"]);
     let last = taken.split_whitespace().next().unwrap();
-    let data = Path::new(&config).with_file_name("data").join("snapshots").display().to_string();
-    let (old, new) = (cluster.folder().join("genesis").display().to_string(), cluster.path("genesis-2"));
+    let data = Path::new(&config)
+        .with_file_name("data")
+        .join("snapshots")
+        .display()
+        .to_string();
+    let (old, new) = (
+        cluster.folder().join("genesis").display().to_string(),
+        cluster.path("genesis-2"),
+    );
     let key = KeyFile::load(Path::new(council)).unwrap();
     let genesis = ["chain", "genesis"];
-    let succeed = ["new", "--dir", &new, "--successor-of", &old, "--snapshots", &data];
-    run(&[&genesis[..], &succeed, &["--council", &Hex(key.public()).to_string()]].concat());
+    let succeed = [
+        "new",
+        "--dir",
+        &new,
+        "--successor-of",
+        &old,
+        "--snapshots",
+        &data,
+    ];
+    run(&[
+        &genesis[..],
+        &succeed,
+        &["--council", &Hex(key.public()).to_string()],
+    ]
+    .concat());
     for member in 1..=4 {
-        let (key, address) = (cluster.path(&format!("member-{member}")), format!("127.0.0.1:{member}"));
+        let (key, address) = (
+            cluster.path(&format!("member-{member}")),
+            format!("127.0.0.1:{member}"),
+        );
         run(&["chain", "key", "new", &key]);
-        run(&[&genesis[..], &["add", "--dir", &new, "--key", &key, "--address", &address]].concat());
+        run(&[
+            &genesis[..],
+            &["add", "--dir", &new, "--key", &key, "--address", &address],
+        ]
+        .concat());
     }
-    let verified =
-        run(&[&genesis[..], &["verify", "--dir", &new, "--successor-of", &old, "-o", "json"]].concat());
+    let verified = run(&[
+        &genesis[..],
+        &[
+            "verify",
+            "--dir",
+            &new,
+            "--successor-of",
+            &old,
+            "-o",
+            "json",
+        ],
+    ]
+    .concat());
     let verified: Value = serde_json::from_str(&verified).unwrap();
     assert_eq!(verified["begins_behind"].to_string(), last, "{verified}");
     // Verification fails for a genesis that is not the successor of the given chain.
-    let other = [&genesis[..], &["verify", "--dir", &old, "--successor-of", &old]].concat();
+    let other = [
+        &genesis[..],
+        &["verify", "--dir", &old, "--successor-of", &old],
+    ]
+    .concat();
     assert_eq!(wmall(&other).status.code(), Some(1));
 }

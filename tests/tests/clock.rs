@@ -26,15 +26,31 @@ const SOON: Duration = Duration::from_secs(30);
 
 /// Starts a cluster with grace periods of seconds, so that a wrong clock would cause damage within [`HELD`].
 fn quick() -> Cluster {
-    let options = ["--data", "3", "--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "30s"];
+    let options = [
+        "--data",
+        "3",
+        "--disk-bytes",
+        "512M",
+        "--condemned-grace",
+        "1s",
+        "--upload-grace",
+        "30s",
+    ];
     Cluster::up_with(&options)
 }
 
 /// Returns the texts of the `CLOCK_SKEW` findings, or `None` if no member responds.
 fn skew(cluster: &Cluster) -> Option<Vec<String>> {
     let findings = cluster.json_any(&["health"]);
-    let of_clocks = findings.as_array()?.iter().filter(|f| f["code"] == "CLOCK_SKEW");
-    Some(of_clocks.map(|f| f["what"].as_str().unwrap().to_string()).collect())
+    let of_clocks = findings
+        .as_array()?
+        .iter()
+        .filter(|f| f["code"] == "CLOCK_SKEW");
+    Some(
+        of_clocks
+            .map(|f| f["what"].as_str().unwrap().to_string())
+            .collect(),
+    )
 }
 
 /// Waits until `wmall health` reports this node's clock as ahead (+) or behind (-).
@@ -47,7 +63,9 @@ fn wait_named(cluster: &Cluster, node: &str, sign: char) {
 
 /// Waits until `wmall health` reports no clock skew.
 fn wait_agreed(cluster: &Cluster) {
-    wait_until("all clocks agree", SOON, || skew(cluster).is_some_and(|whats| whats.is_empty()));
+    wait_until("all clocks agree", SOON, || {
+        skew(cluster).is_some_and(|whats| whats.is_empty())
+    });
 }
 
 /// Creates a bucket and waits until every member has replicated it, which shows that none is still catching
@@ -57,7 +75,9 @@ fn wait_for_members(cluster: &Cluster, bucket: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status("every member follows", SOON, |s| {
         let members = s["members"].as_array().unwrap();
-        members.iter().all(|m| m["matched"].as_u64() >= Some(reached))
+        members
+            .iter()
+            .all(|m| m["matched"].as_u64() >= Some(reached))
     });
 }
 
@@ -65,7 +85,10 @@ fn wait_for_members(cluster: &Cluster, bucket: &str) {
 fn wait_whole(cluster: &Cluster) {
     cluster.wait_status("all nodes are up, and nothing is missing", SOON, |s| {
         let nodes = s["nodes"].as_array().unwrap();
-        nodes.iter().all(|n| n["state"] == "up" && n["silent_ms"].is_number()) && all_stable(s)
+        nodes
+            .iter()
+            .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
+            && all_stable(s)
     });
 }
 
@@ -82,8 +105,11 @@ struct Connected {
 
 impl Connected {
     fn to(cluster: &Cluster) -> Self {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let store = runtime.block_on(Client::connect(&config)).unwrap();
         let connected = Self { store, runtime };
@@ -102,8 +128,12 @@ impl Connected {
         let named = format!("{node} by +");
         wait_until(&format!("health says {named}"), SOON, || {
             let findings = health(&self.status());
-            findings.iter().any(|f| f.code == "CLOCK_SKEW" && f.what.contains(&named))
-                || findings.iter().any(|f| f.code == "MEMBERS_SILENT" && f.what.contains(node))
+            findings
+                .iter()
+                .any(|f| f.code == "CLOCK_SKEW" && f.what.contains(&named))
+                || findings
+                    .iter()
+                    .any(|f| f.code == "MEMBERS_SILENT" && f.what.contains(node))
         });
     }
 
@@ -120,7 +150,10 @@ struct Kept {
 
 impl Kept {
     fn store(cluster: &Cluster) -> Self {
-        let kept = Self { removed: bytes(1, 1_500_000), locked: bytes(2, 200_000) };
+        let kept = Self {
+            removed: bytes(1, 1_500_000),
+            locked: bytes(2, 200_000),
+        };
         cluster.run(&["bucket", "create", "trash", "--undelete", "1h"]);
         cluster.run(&["bucket", "create", "locked", "--retain", "14d"]);
         for (name, content) in [("trash/removed", &kept.removed), ("locked/x", &kept.locked)] {
@@ -134,8 +167,13 @@ impl Kept {
     /// Asserts that both objects are intact and that new uploads succeed: nothing was deleted or fenced
     /// early.
     fn assert_still_there(&self, cluster: &Cluster, seed: u64) {
-        cluster.fails(&["rm", "locked/x", "--purge"]).expect(1, "locked");
-        assert_eq!(cluster.json(&["ls", "trash", "--removed"])[0]["name"], "removed");
+        cluster
+            .fails(&["rm", "locked/x", "--purge"])
+            .expect(1, "locked");
+        assert_eq!(
+            cluster.json(&["ls", "trash", "--removed"])[0]["name"],
+            "removed"
+        );
         cluster.run(&["undelete", "trash/removed"]);
         cluster.assert_content("trash/removed", &self.removed);
         cluster.assert_content("locked/x", &self.locked);
@@ -170,7 +208,11 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     connected.wait_named(&leader);
     std::thread::sleep(HELD.saturating_sub(wrong.elapsed()));
     let told = connected.status();
-    assert!(told.now_ms < now_ms() + SLACK_MS, "the cluster's clock follows its leader's: {}", told.now_ms);
+    assert!(
+        told.now_ms < now_ms() + SLACK_MS,
+        "the cluster's clock follows its leader's: {}",
+        told.now_ms
+    );
     assert_eq!((told.trash, told.files), (1, 2));
     clocks.set(&leader, RIGHT);
     connected.close();
@@ -184,7 +226,9 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     let wrong = Instant::now();
     wait_named(&cluster, &leader, '+');
     while wrong.elapsed() < HELD {
-        cluster.fails(&["rm", "locked/x", "--purge"]).expect(1, "locked");
+        cluster
+            .fails(&["rm", "locked/x", "--purge"])
+            .expect(1, "locked");
         cluster.put_files(20..21, 100_000, &[]);
     }
     wait_until("another one leads", SOON, || cluster.leader() != leader);
@@ -207,7 +251,17 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     let content = bytes(9, 80 << 18);
     let (first, second) = content.split_at(40 << 18);
     let mut put = Command::new(binary())
-        .args(["--config", &cluster.config(), "-q", "put", "-", "--chunk-size", "256K", "--ack", "all"])
+        .args([
+            "--config",
+            &cluster.config(),
+            "-q",
+            "put",
+            "-",
+            "--chunk-size",
+            "256K",
+            "--ack",
+            "all",
+        ])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -216,7 +270,9 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     let mut pipe = put.stdin.take().unwrap();
     pipe.write_all(first).unwrap();
     cluster.wait_status("half of it is there", SOON, |s| {
-        DATA_NODES.iter().all(|node| pieces(s, node) >= files.len() as u64 + 40)
+        DATA_NODES
+            .iter()
+            .all(|node| pieces(s, node) >= files.len() as u64 + 40)
     });
     // One clock jumps 400 days ahead and the other three hours behind. Both nodes reject new connections, but
     // use the cluster's clock on existing ones. By its own clock, the node that is behind would reject a
@@ -230,27 +286,42 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     pipe.write_all(second).unwrap();
     drop(pipe);
     let output = put.wait_with_output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let cid = String::from_utf8(output.stdout).unwrap().trim().to_string();
     while wrong.elapsed() < HELD {
-        files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
+        files
+            .iter()
+            .for_each(|(cid, content)| cluster.assert_content(cid, content));
     }
     let status = cluster.json(&["status"]);
-    assert!(status["now_ms"].as_u64().unwrap() < now_ms() + SLACK_MS, "{status}");
+    assert!(
+        status["now_ms"].as_u64().unwrap() < now_ms() + SLACK_MS,
+        "{status}"
+    );
     clocks.set("data-1", RIGHT);
     clocks.set("data-2", RIGHT);
     wait_agreed(&cluster);
     files.push((cid, content));
     // All three accept pieces again, and their disks are consistent after a restart.
     files.extend(cluster.put_files(4..7, 400_000, &[]));
-    ["data-1", "data-2"].iter().for_each(|node| clocks.restart(node));
+    ["data-1", "data-2"]
+        .iter()
+        .for_each(|node| clocks.restart(node));
     wait_whole(&cluster);
     files.extend(cluster.put_files(7..8, 400_000, &[]));
     cluster.assert_deep(&files);
 }
 
 fn leads(status: &Value, who: impl Fn(&Value) -> bool) -> bool {
-    status["members"].as_array().unwrap().iter().any(|m| m["leader"] == true && who(&m["name"]))
+    status["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|m| m["leader"] == true && who(&m["name"]))
 }
 
 #[test]
@@ -268,7 +339,9 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     // final.
     if cluster.leader() == MEMBERS[0] {
         cluster.devnet("stop", MEMBERS[0], &[]);
-        cluster.wait_status("another one leads", SOON, |s| leads(s, |name| name != MEMBERS[0]));
+        cluster.wait_status("another one leads", SOON, |s| {
+            leads(s, |name| name != MEMBERS[0])
+        });
         clocks.start(MEMBERS[0]);
     }
     wait_for_members(&cluster, "b");
@@ -279,7 +352,9 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     cluster.devnet("start", "data-3", &[]);
     // These puts need all three data nodes, which shows that the restarted one has registered.
     files.extend(cluster.put_files(2..4, 300_000, &[]));
-    files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
+    files
+        .iter()
+        .for_each(|(cid, content)| cluster.assert_content(cid, content));
     let carol = cluster.user("client", "carol", &["*:write"]);
     assert!(as_user(&carol, &["ls", "b"]).status.success());
     clocks.set(MEMBERS[0], RIGHT);
@@ -300,16 +375,32 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
     wait_named(cluster, &leader, '+');
     // Over two thirds of the validity period have passed, which triggers renewal. The rest exceeds the
     // leader's skew.
-    let (net, identity) = (cluster.folder().display().to_string(), cluster.path("carol/identity"));
-    let issue =
-        ["cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out", &identity];
+    let (net, identity) = (
+        cluster.folder().display().to_string(),
+        cluster.path("carol/identity"),
+    );
+    let issue = [
+        "cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out",
+        &identity,
+    ];
     let issued = wmall_at("-150m", &[&issue[..], &["--lifetime", "200m"]].concat());
-    assert!(issued.status.success(), "{}", String::from_utf8_lossy(&issued.stderr));
+    assert!(
+        issued.status.success(),
+        "{}",
+        String::from_utf8_lossy(&issued.stderr)
+    );
     let listed = as_user(carol, &["ls", "b"]);
-    assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
+    assert!(
+        listed.status.success(),
+        "{}",
+        String::from_utf8_lossy(&listed.stderr)
+    );
     let shown = wmall_transport::Identity::load(Path::new(&identity)).unwrap();
     let renewed_ms = shown.peer().issued_ms;
-    assert!(renewed_ms > now_ms() + 15 * 60_000, "renewed by another clock: at {renewed_ms}");
+    assert!(
+        renewed_ms > now_ms() + 15 * 60_000,
+        "renewed by another clock: at {renewed_ms}"
+    );
     clocks.set(&leader, RIGHT);
     wait_agreed(cluster);
     assert!(as_user(carol, &["ls", "b"]).status.success());
@@ -324,7 +415,12 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
 /// peers would reject.
 fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks: &Clocks<'_>) {
     let leader = cluster.leader();
-    let follower = |but: &str| MEMBERS.into_iter().find(|m| *m != leader && *m != but).unwrap();
+    let follower = |but: &str| {
+        MEMBERS
+            .into_iter()
+            .find(|m| *m != leader && *m != but)
+            .unwrap()
+    };
     let ahead = follower("");
     let identity = cluster.folder().join("nodes").join(ahead).join("identity");
     let certificate = || std::fs::read(identity.join("cert.pem")).unwrap();
@@ -356,17 +452,25 @@ fn an_upload_that_starts_during_an_election_waits_for_the_cluster_time() {
     let cluster = quick();
     wait_for_members(&cluster, "before");
     let leader = cluster.leader();
-    let follower = MEMBERS.into_iter().find(|member| *member != leader).unwrap();
+    let follower = MEMBERS
+        .into_iter()
+        .find(|member| *member != leader)
+        .unwrap();
     cluster.devnet("kill", follower, &[]);
     cluster.devnet("kill", &leader, &[]);
     std::thread::sleep(HELD);
     let file = cluster.write("in", b"content");
     let config = cluster.config();
-    let upload =
-        std::thread::spawn(move || wmall_at("+3h", &["--config", &config, "put", &file, "before/file"]));
+    let upload = std::thread::spawn(move || {
+        wmall_at("+3h", &["--config", &config, "put", &file, "before/file"])
+    });
     std::thread::sleep(HELD);
     cluster.devnet("start", follower, &[]);
     let output = upload.join().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     cluster.assert_content("before/file", b"content");
 }

@@ -33,7 +33,9 @@ fn commands_are_whole() {
 
 /// Lists the names in a directory that start with a dot, as unfinished output files do.
 fn hidden(folder: &std::path::Path) -> Vec<String> {
-    let names = std::fs::read_dir(folder).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap());
+    let names = std::fs::read_dir(folder)
+        .unwrap()
+        .map(|e| e.unwrap().file_name().into_string().unwrap());
     names.filter(|n| n.starts_with('.')).collect()
 }
 
@@ -60,7 +62,8 @@ fn two_gets_into_one_file(cluster: &Cluster) {
     let own = folder.path().join("out.part");
     std::fs::write(&own, "the user's own").unwrap();
     for _ in 0..3 {
-        let mut gets = ["b/one", "b/two", "b/one"].map(|name| cluster.spawn(&["get", name, "-O", &out]));
+        let mut gets =
+            ["b/one", "b/two", "b/one"].map(|name| cluster.spawn(&["get", name, "-O", &out]));
         for get in &mut gets {
             assert_eq!(exit_of(get), 0);
         }
@@ -75,21 +78,33 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("out").display().to_string();
     let data = ["data-1", "data-2", "data-3"];
-    data.iter().for_each(|node| cluster.signal(node, Signal::STOP));
+    data.iter()
+        .for_each(|node| cluster.signal(node, Signal::STOP));
     for signal in [Signal::TERM, Signal::INT] {
         let mut get = cluster.spawn(&["get", "b/one", "-O", &out]);
-        wait_until("the get has begun its file", LIMIT, || !hidden(folder.path()).is_empty());
+        wait_until("the get has begun its file", LIMIT, || {
+            !hidden(folder.path()).is_empty()
+        });
         kill_process(Pid::from_child(&get), signal).unwrap();
         exit_of(&mut get);
-        assert_eq!(get.wait().unwrap().signal(), Some(signal.as_raw()), "by the signal, as shells expect");
+        assert_eq!(
+            get.wait().unwrap().signal(),
+            Some(signal.as_raw()),
+            "by the signal, as shells expect"
+        );
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
     }
-    data.iter().for_each(|node| cluster.signal(node, Signal::CONT));
+    data.iter()
+        .for_each(|node| cluster.signal(node, Signal::CONT));
     cluster.run(&["get", "b/one", "-O", &out]);
     // An error also leaves no temporary file, and keeps the existing file.
     let before = std::fs::read(&out).unwrap();
-    cluster.fails(&["get", "b/none", "-O", &out]).expect(1, "not_found");
-    cluster.fails(&["get", "b/one", "-O", &format!("{out}/below")]).expect(1, "local");
+    cluster
+        .fails(&["get", "b/none", "-O", &out])
+        .expect(1, "not_found");
+    cluster
+        .fails(&["get", "b/one", "-O", &format!("{out}/below")])
+        .expect(1, "local");
     assert!(std::fs::read(&out).unwrap() == before);
     assert_eq!(hidden(folder.path()), [""; 0]);
 }
@@ -97,21 +112,37 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
 fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let pipe = folder.path().join("pipe");
-    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    assert!(
+        Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap()
+            .success()
+    );
     let path = pipe.display().to_string();
     let mut get = cluster.spawn(&["get", "b/two", "-O", &path]);
     let mut got = Vec::new();
-    std::fs::File::open(&pipe).unwrap().read_to_end(&mut got).unwrap();
+    std::fs::File::open(&pipe)
+        .unwrap()
+        .read_to_end(&mut got)
+        .unwrap();
     assert_eq!(exit_of(&mut get), 0);
     assert!(got == bytes(2, 7 << 20));
     assert!(std::fs::metadata(&pipe).unwrap().file_type().is_fifo());
     // The same holds for a snapshot, which is verified before any of it is written to the pipe.
     let mut save = cluster.spawn(&["meta", "snapshot", "save", &path]);
     let kept = folder.path().join("kept");
-    std::io::copy(&mut std::fs::File::open(&pipe).unwrap(), &mut std::fs::File::create(&kept).unwrap())
-        .unwrap();
+    std::io::copy(
+        &mut std::fs::File::open(&pipe).unwrap(),
+        &mut std::fs::File::create(&kept).unwrap(),
+    )
+    .unwrap();
     assert_eq!(exit_of(&mut save), 0);
-    assert!(wmall(&["meta", "snapshot", "verify", &kept.display().to_string()]).status.success());
+    assert!(
+        wmall(&["meta", "snapshot", "verify", &kept.display().to_string()])
+            .status
+            .success()
+    );
     assert!(std::fs::metadata(&pipe).unwrap().file_type().is_fifo());
 }
 
@@ -140,7 +171,11 @@ fn nobody_reads_any_more(cluster: &Cluster) {
     drop(stdout);
     assert_eq!(exit_of(&mut get), 141);
     let mut said = String::new();
-    get.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+    get.stderr
+        .take()
+        .unwrap()
+        .read_to_string(&mut said)
+        .unwrap();
     assert_eq!(said, "", "who stopped reading knows");
 }
 
@@ -158,9 +193,15 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
                 for _ in 0..rounds / 16 {
                     let name = ObjectName::new(format!("--help{task}")).unwrap();
                     let object = Some((bucket.clone(), name.clone()));
-                    let options = PutOptions { object, ..PutOptions::default() };
+                    let options = PutOptions {
+                        object,
+                        ..PutOptions::default()
+                    };
                     store.put(&mut &b"x"[..], &options).await.unwrap();
-                    store.remove(bucket.clone(), name, Condition::None, false).await.unwrap();
+                    store
+                        .remove(bucket.clone(), name, Condition::None, false)
+                        .await
+                        .unwrap();
                 }
             });
         }
@@ -193,17 +234,32 @@ fn listings_reach_their_end(cluster: &Cluster) {
     // A truncated listing says so, and shows how to continue.
     let config = cluster.config();
     let page = |options: &[&str]| {
-        let output =
-            wmall(&[&["--config", &config, "-o", "json", "ls", "many", "--removed"], options].concat());
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let output = wmall(
+            &[
+                &["--config", &config, "-o", "json", "ls", "many", "--removed"],
+                options,
+            ]
+            .concat(),
+        );
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let entries: Value = serde_json::from_slice(&output.stdout).unwrap();
-        (entries.as_array().unwrap().clone(), String::from_utf8_lossy(&output.stderr).into_owned())
+        (
+            entries.as_array().unwrap().clone(),
+            String::from_utf8_lossy(&output.stderr).into_owned(),
+        )
     };
     let (first, said) = page(&["--limit", "1010"]);
     assert!(first == removed[..1010]);
     let last = &removed[1009];
     let (name, version) = (last["name"].as_str().unwrap(), last["version"].to_string());
-    assert!(said.contains(&format!("--after \"{name}\" --former {version}")), "{said}");
+    assert!(
+        said.contains(&format!("--after \"{name}\" --former {version}")),
+        "{said}"
+    );
     let (rest, said) = page(&["--after", name, "--former", &version]);
     assert!(rest == removed[1010..]);
     assert_eq!(said, "");
@@ -214,7 +270,11 @@ fn listings_reach_their_end(cluster: &Cluster) {
     }
     let names = |options: &[&str]| -> Vec<String> {
         let all = cluster.json(&[&["ls", "many"], options].concat());
-        all.as_array().unwrap().iter().map(|e| e["name"].as_str().unwrap().to_string()).collect()
+        all.as_array()
+            .unwrap()
+            .iter()
+            .map(|e| e["name"].as_str().unwrap().to_string())
+            .collect()
     };
     assert_eq!(names(&[]), ["--help", "-q", "z"]);
     assert_eq!(names(&["--after", "--help"]), ["-q", "z"]);
@@ -222,28 +282,59 @@ fn listings_reach_their_end(cluster: &Cluster) {
 }
 
 fn a_bucket_that_holds_objects_keeps_its_trash(cluster: &Cluster) {
-    cluster.fails(&["bucket", "rm", "many", "--purge"]).expect(1, "not_empty");
-    assert_eq!(cluster.json(&["ls", "many", "--removed"]).as_array().unwrap().len(), 1120);
+    cluster
+        .fails(&["bucket", "rm", "many", "--purge"])
+        .expect(1, "not_empty");
+    assert_eq!(
+        cluster
+            .json(&["ls", "many", "--removed"])
+            .as_array()
+            .unwrap()
+            .len(),
+        1120
+    );
     for name in ["--help", "-q", "z"] {
         cluster.run(&["rm", &format!("many/{name}")]);
     }
-    cluster.fails(&["bucket", "rm", "many"]).expect(1, "not_empty");
+    cluster
+        .fails(&["bucket", "rm", "many"])
+        .expect(1, "not_empty");
     cluster.run(&["bucket", "rm", "many", "--purge"]);
-    cluster.fails(&["ls", "many", "--removed"]).expect(1, "not_found");
+    cluster
+        .fails(&["ls", "many", "--removed"])
+        .expect(1, "not_found");
     cluster.wait_status("all of it is gone", LIMIT, |s| s["trash"] == 0);
     cluster.run(&["bucket", "create", "many"]);
-    assert_eq!(cluster.json(&["ls", "many", "--removed"]).as_array().unwrap().len(), 0);
+    assert_eq!(
+        cluster
+            .json(&["ls", "many", "--removed"])
+            .as_array()
+            .unwrap()
+            .len(),
+        0
+    );
 }
 
 fn who_is_revoked_is_found_by_the_name(cluster: &Cluster) {
     let nobody = cluster.fails(&["node", "revoke", "data-9"]);
     nobody.expect(1, "not_found");
     assert!(nobody.stderr.contains("--role"), "{}", nobody.stderr);
-    cluster.fails(&["node", "revoke", "admin"]).expect(1, "bad_request");
-    cluster.run(&["node", "token", "create", "--role", "client", "--name", "alice"]);
-    assert_eq!(cluster.run(&["node", "revoke", "alice"]), "revoked: client alice\n");
+    cluster
+        .fails(&["node", "revoke", "admin"])
+        .expect(1, "bad_request");
+    cluster.run(&[
+        "node", "token", "create", "--role", "client", "--name", "alice",
+    ]);
     assert_eq!(
-        cluster.json(&["node", "token", "ls"]).as_array().unwrap().len(),
+        cluster.run(&["node", "revoke", "alice"]),
+        "revoked: client alice\n"
+    );
+    assert_eq!(
+        cluster
+            .json(&["node", "token", "ls"])
+            .as_array()
+            .unwrap()
+            .len(),
         0,
         "nor does a token help her"
     );
@@ -253,19 +344,31 @@ fn who_is_revoked_is_found_by_the_name(cluster: &Cluster) {
 
 fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
     let nodes = ["data-1", "data-2", "data-3"];
-    nodes.iter().for_each(|node| cluster.devnet("stop", node, &[]));
+    nodes
+        .iter()
+        .for_each(|node| cluster.devnet("stop", node, &[]));
     let net = cluster.folder().display().to_string();
     let start = |node: &str| {
         let mut command = Command::new(binary());
-        command.args(["devnet", "start", node, "--dir", &net]).stdin(Stdio::null());
-        command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+        command
+            .args(["devnet", "start", node, "--dir", &net])
+            .stdin(Stdio::null());
+        command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap()
     };
     let mut starts = nodes.map(start);
     // Start one of them twice: only one attempt may succeed.
     let mut again = start("data-1");
     let exits = starts.each_mut().map(exit_of);
     let twice = [exits[0], exit_of(&mut again)];
-    assert_eq!((exits[1], exits[2], twice.iter().sum::<i32>()), (0, 0, 1), "{exits:?} {twice:?}");
+    assert_eq!(
+        (exits[1], exits[2], twice.iter().sum::<i32>()),
+        (0, 0, 1),
+        "{exits:?} {twice:?}"
+    );
     let all = cluster.processes();
     assert!(all.iter().all(|n| n["running"] == true), "{all:?}");
 }
@@ -291,7 +394,11 @@ fn a_put_whose_process_was_stopped_goes_on() {
     let mut cid = String::new();
     put.stdout.take().unwrap().read_to_string(&mut cid).unwrap();
     let mut said = String::new();
-    put.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+    put.stderr
+        .take()
+        .unwrap()
+        .read_to_string(&mut said)
+        .unwrap();
     assert!(put.wait().unwrap().success(), "{said}");
     cluster.assert_content(cid.trim(), &content);
 }

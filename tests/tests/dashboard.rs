@@ -15,7 +15,12 @@ const LONG: Duration = Duration::from_secs(60);
 /// Returns one sign-in link per member.
 fn links(cluster: &Cluster) -> Vec<String> {
     let links = cluster.json(&["dashboard"]);
-    links.as_array().unwrap().iter().map(|link| link.as_str().unwrap().to_string()).collect()
+    links
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|link| link.as_str().unwrap().to_string())
+        .collect()
 }
 
 #[test]
@@ -25,18 +30,39 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let height = ChainUsers::of(&cluster).act();
     cluster.run(&["bucket", "create", "b"]);
     let file = cluster.write("file", &bytes(1, 300_000));
-    let cid = cluster.put(&file, &["b/one & two", "--chunk-size", "64K", "--ack", "all"]);
+    let cid = cluster.put(
+        &file,
+        &["b/one & two", "--chunk-size", "64K", "--ack", "all"],
+    );
     let links = links(&cluster);
     assert_eq!(links.len(), 3);
-    let stranger = Reader { address: links[0].split('/').nth(2).unwrap().into(), cookie: "wmall=x".into() };
-    for path in
-        ["/", "/live", "/nodes/data-1", "/buckets", "/buckets/b", &format!("/files/{cid}"), "/login?key=x"]
-    {
+    let stranger = Reader {
+        address: links[0].split('/').nth(2).unwrap().into(),
+        cookie: "wmall=x".into(),
+    };
+    for path in [
+        "/",
+        "/live",
+        "/nodes/data-1",
+        "/buckets",
+        "/buckets/b",
+        &format!("/files/{cid}"),
+        "/login?key=x",
+    ] {
         assert_eq!(stranger.get(path).0, 401, "{path}");
     }
     let readers: Vec<Reader> = links.iter().map(|link| Reader::sign_in(link)).collect();
-    let used = links[0].strip_prefix("http://").unwrap().split_once('/').unwrap().1;
-    assert_eq!(stranger.get(&format!("/{used}")).0, 401, "a link is good once");
+    let used = links[0]
+        .strip_prefix("http://")
+        .unwrap()
+        .split_once('/')
+        .unwrap()
+        .1;
+    assert_eq!(
+        stranger.get(&format!("/{used}")).0,
+        401,
+        "a link is good once"
+    );
 
     let agree = |readers: &[&Reader]| {
         let status = cluster.json(&["status"]);
@@ -55,10 +81,14 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     wait_until("all members and the command agree", LONG, || agree(&all));
     // The metrics and `wmall top` show the same numbers.
     let metrics_and_top_agree = || {
-        let stable = cluster.json(&["status"])["chunks"]["stable"].as_u64().unwrap();
+        let stable = cluster.json(&["status"])["chunks"]["stable"]
+            .as_u64()
+            .unwrap();
         let (exit, seen) = cluster.at_a_terminal(&["top"], "q");
-        let shown =
-            seen.split(" stable").next().and_then(|text| text.rsplit(|c: char| !c.is_numeric()).next());
+        let shown = seen
+            .split(" stable")
+            .next()
+            .and_then(|text| text.rsplit(|c: char| !c.is_numeric()).next());
         let leader = cluster.leader();
         exit == 0
             && shown == Some(&stable.to_string())
@@ -68,19 +98,32 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let killed = cluster.leader();
     cluster.devnet("kill", &killed, &[]);
     cluster.wait_status("another member leads", LONG, |s| {
-        s["members"].as_array().unwrap().iter().any(|m| m["leader"] == true)
+        s["members"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|m| m["leader"] == true)
     });
-    let left: Vec<&Reader> = readers.iter().filter(|r| TcpStream::connect(&r.address).is_ok()).collect();
+    let left: Vec<&Reader> = readers
+        .iter()
+        .filter(|r| TcpStream::connect(&r.address).is_ok())
+        .collect();
     assert_eq!(left.len(), 2);
     wait_until("they tell of the silent one", LONG, || {
-        left.iter().all(|reader| reader.page("/").contains("MEMBERS_SILENT"))
+        left.iter()
+            .all(|reader| reader.page("/").contains("MEMBERS_SILENT"))
     });
-    wait_until("all agree under the new leader", LONG, || agree(&left) && metrics_and_top_agree());
+    wait_until("all agree under the new leader", LONG, || {
+        agree(&left) && metrics_and_top_agree()
+    });
 
     // Detail pages, including the commands that they suggest.
     let reader = left[0];
     let seats = reader.page("/");
-    assert!(seats.contains("id=\"validators\"") && seats.matches("4 of 4").count() == 4, "{seats}");
+    assert!(
+        seats.contains("id=\"validators\"") && seats.matches("4 of 4").count() == 4,
+        "{seats}"
+    );
     let block = reader.page(&format!("/blocks/{height}"));
     assert!(
         block.contains("validators have signed") && block.matches(">succeeded</td>").count() == 1,
@@ -88,24 +131,44 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     );
     assert_eq!(reader.get("/blocks/999999").0, 404);
     cluster.devnet("kill", "validator-4", &[]);
-    wait_until("the page has the chain's findings", LONG, || reader.page("/").contains("CHAIN_AT_RISK"));
-    assert!(reader.page("/nodes/data-1").contains("wmall node drain data-1"));
+    wait_until("the page has the chain's findings", LONG, || {
+        reader.page("/").contains("CHAIN_AT_RISK")
+    });
+    assert!(
+        reader
+            .page("/nodes/data-1")
+            .contains("wmall node drain data-1")
+    );
     assert_eq!(reader.get("/nodes/data-9").0, 404);
     let bucket = reader.page("/buckets/b");
-    assert!(bucket.contains("one &#38; two") && bucket.contains(&format!("/files/{cid}")), "{bucket}");
     assert!(
-        bucket.contains("Signed in as admin on") && reader.page("/buckets/b?prefix=one+%26").contains(&cid)
+        bucket.contains("one &#38; two") && bucket.contains(&format!("/files/{cid}")),
+        "{bucket}"
+    );
+    assert!(
+        bucket.contains("Signed in as admin on")
+            && reader.page("/buckets/b?prefix=one+%26").contains(&cid)
     );
     assert!(!reader.page("/buckets/b?prefix=two").contains(&cid));
     cluster.put(&cluster.write("note", b"a note"), &["b/notes/\"n\" & m"]);
-    wait_until("this member has the note", LONG, || reader.page("/buckets/b").contains("notes/"));
+    wait_until("this member has the note", LONG, || {
+        reader.page("/buckets/b").contains("notes/")
+    });
     let download = "/buckets/b/download?name=notes%2F%22n%22%20%26%20m";
     assert!(
-        reader.page("/buckets/b").contains(download) && reader.page(download).ends_with("\r\n\r\na note")
+        reader.page("/buckets/b").contains(download)
+            && reader.page(download).ends_with("\r\n\r\na note")
     );
     let page = reader.page(&format!("/files/{cid}"));
-    assert!(page.contains("5 chunks of 64.0 KiB") && page.matches("<circle").count() == 9, "{page}");
-    assert_eq!(page.matches(", data-").count(), 10, "three holders of each chunk: {page}");
+    assert!(
+        page.contains("5 chunks of 64.0 KiB") && page.matches("<circle").count() == 9,
+        "{page}"
+    );
+    assert_eq!(
+        page.matches(", data-").count(),
+        10,
+        "three holders of each chunk: {page}"
+    );
 
     // A viewer can see the cluster's status, but no buckets or files.
     let config = cluster.user("viewer", "eve", &[]);
@@ -113,7 +176,10 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let link: Value = serde_json::from_slice(&asked.stdout).unwrap();
     let eve = Reader::sign_in(link[0].as_str().unwrap());
     assert!(eve.page("/").contains("eve (viewer)"));
-    assert_eq!((eve.get("/buckets").0, eve.get(&format!("/files/{cid}")).0), (403, 403));
+    assert_eq!(
+        (eve.get("/buckets").0, eve.get(&format!("/files/{cid}")).0),
+        (403, 403)
+    );
 
     assert_eq!(eve.get(download).0, 403);
 
@@ -121,25 +187,42 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let mut url = String::new();
     cluster.devnet("start", &killed, &[]);
     cluster.reconfigure(&killed, |config| {
-        let files = [("certificate", "identity/cert.pem"), ("key", "identity/key.pem")];
+        let files = [
+            ("certificate", "identity/cert.pem"),
+            ("key", "identity/key.pem"),
+        ];
         let dashboard = section(config, "dashboard");
-        dashboard
-            .insert("tls".into(), toml::Table::from_iter(files.map(|(k, v)| (k.into(), v.into()))).into());
+        dashboard.insert(
+            "tls".into(),
+            toml::Table::from_iter(files.map(|(k, v)| (k.into(), v.into()))).into(),
+        );
         url = format!("https://{}/", dashboard["listen"].as_str().unwrap());
     });
     let identity = Path::new(&config).with_file_name("identity");
     let browse = |with: &[&str]| {
         let mut curl = Command::new("curl");
-        let output = curl.args(["-sk", "-m", "10"]).args(with).arg(&url).output().expect("no curl");
+        let output = curl
+            .args(["-sk", "-m", "10"])
+            .args(with)
+            .arg(&url)
+            .output()
+            .expect("no curl");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let [certificate, key] = ["cert.pem", "key.pem"].map(|file| identity.join(file).display().to_string());
+    let [certificate, key] =
+        ["cert.pem", "key.pem"].map(|file| identity.join(file).display().to_string());
     let as_eve = || browse(&["--cert", &certificate, "--key", &key]);
-    wait_until("her certificate is enough", LONG, || as_eve().contains("eve (viewer)"));
+    wait_until("her certificate is enough", LONG, || {
+        as_eve().contains("eve (viewer)")
+    });
     assert!(browse(&[]).contains("Sign in"));
     cluster.run(&["node", "revoke", "eve"]);
-    wait_until("her session ends with her certificate", LONG, || eve.get("/").0 == 401);
-    wait_until("and the certificate is refused", LONG, || as_eve().contains("Sign in"));
+    wait_until("her session ends with her certificate", LONG, || {
+        eve.get("/").0 == 401
+    });
+    wait_until("and the certificate is refused", LONG, || {
+        as_eve().contains("Sign in")
+    });
 }
 
 /// Drives the dashboard in Chromium.
@@ -152,7 +235,10 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
         config.insert("suspect_after".into(), "1s".into());
     });
     cluster.run(&["bucket", "create", "blocks"]);
-    cluster.put(&cluster.write("file", &bytes(1, 3_000_000)), &["blocks/1.blk", "--chunk-size", "64K"]);
+    cluster.put(
+        &cluster.write("file", &bytes(1, 3_000_000)),
+        &["blocks/1.blk", "--chunk-size", "64K"],
+    );
     let link = links(&cluster).remove(0);
     let url = link.split_once("/login").unwrap().0;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -160,11 +246,19 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
     let net = cluster.folder().display().to_string();
     let output = Command::new("node")
         .arg(folder.join("browser/look.cjs"))
-        .args([url, &link, &program, "devnet", "kill", "data-1", "--dir", &net])
-        .env("NODE_PATH", folder.join("../target/tools/browser/node_modules"))
+        .args([
+            url, &link, &program, "devnet", "kill", "data-1", "--dir", &net,
+        ])
+        .env(
+            "NODE_PATH",
+            folder.join("../target/tools/browser/node_modules"),
+        )
         .output()
         .expect("no node; `make test-tools` installs it");
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (stdout, stderr) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
     assert!(output.status.success(), "{stdout}{stderr}");
     print!("{stderr}");
 }

@@ -32,7 +32,10 @@ fn write(root: &str, name: &str, content: &[u8]) {
 
 /// Reads all regular files below a directory.
 fn tree(root: &str) -> Tree {
-    let found = Command::new("find").args([root, "-type", "f", "-printf", "%P\\0"]).output().unwrap();
+    let found = Command::new("find")
+        .args([root, "-type", "f", "-printf", "%P\\0"])
+        .output()
+        .unwrap();
     let names = String::from_utf8(found.stdout).unwrap();
     names
         .split_terminator('\0')
@@ -42,7 +45,8 @@ fn tree(root: &str) -> Tree {
 
 /// Returns the numbers of copied, unchanged, removed, skipped and failed files.
 fn counts(summary: &Value) -> [u64; 5] {
-    ["copied", "unchanged", "removed", "skipped", "failed"].map(|field| summary[field].as_u64().unwrap())
+    ["copied", "unchanged", "removed", "skipped", "failed"]
+        .map(|field| summary[field].as_u64().unwrap())
 }
 
 fn names(list: &Value) -> Vec<&str> {
@@ -73,7 +77,10 @@ fn directories_are_copied_compared_and_removed() {
         counts(&cluster.json(&["put", "-r", &source, "b/t/", "--chunk-size", "256K"])),
         [1108, 0, 0, 0, 0]
     );
-    assert_eq!(counts(&cluster.json(&["get", "-r", "b/t", "-O", &copy])), [1108, 0, 0, 0, 0]);
+    assert_eq!(
+        counts(&cluster.json(&["get", "-r", "b/t", "-O", &copy])),
+        [1108, 0, 0, 0, 0]
+    );
     assert!(tree(&copy) == tree(&source));
     listing_by_delimiter(&cluster);
     cluster.run(&["rm", "-r", "b/t/many/1"]);
@@ -90,35 +97,67 @@ fn directories_are_copied_compared_and_removed() {
     bad_files_fail_alone(&cluster);
 
     cluster.put(&cluster.write("one", b"1"), &["b/t2/x"]);
-    cluster.fails(&["rm", "-r", "b/t/", "--purge"]).expect(5, "unsafe");
+    cluster
+        .fails(&["rm", "-r", "b/t/", "--purge"])
+        .expect(5, "unsafe");
     let planned = cluster.json(&["rm", "-r", "b/t", "--dry-run"]);
-    assert_eq!(counts(&cluster.json(&["rm", "-r", "b/t"]))[2], names(&planned).len() as u64);
+    assert_eq!(
+        counts(&cluster.json(&["rm", "-r", "b/t"]))[2],
+        names(&planned).len() as u64
+    );
     assert_eq!(names(&cluster.json(&["ls", "b/t"])), ["t2/x"]);
-    cluster.fails(&["get", "-r", "b/t/", "-O", &copy]).expect(1, "not_found");
-    cluster.fails(&["sync", "b/t/", &copy, "--delete"]).expect(5, "unsafe");
+    cluster
+        .fails(&["get", "-r", "b/t/", "-O", &copy])
+        .expect(1, "not_found");
+    cluster
+        .fails(&["sync", "b/t/", &copy, "--delete"])
+        .expect(5, "unsafe");
     assert!(!tree(&copy).is_empty());
 }
 
 fn listing_by_delimiter(cluster: &Cluster) {
     let long = format!("t/{}", "n".repeat(255));
-    let top = ["t/.hidden", "t/a.txt", "t/a/", "t/a0", "t/empty", "t/large", "t/many/", &long, "t/é ü/"];
-    assert_eq!(names(&cluster.json(&["ls", "b/t/", "--delimiter", "/"])), top);
+    let top = [
+        "t/.hidden",
+        "t/a.txt",
+        "t/a/",
+        "t/a0",
+        "t/empty",
+        "t/large",
+        "t/many/",
+        &long,
+        "t/é ü/",
+    ];
+    assert_eq!(
+        names(&cluster.json(&["ls", "b/t/", "--delimiter", "/"])),
+        top
+    );
     for pair in top.windows(2) {
         assert_eq!(
             names(&cluster.json(&["ls", "b/t/", "-d", "/", "--limit", "1", "--after", pair[0]])),
             [pair[1]]
         );
     }
-    assert_eq!(names(&cluster.json(&["ls", "b/t/many/", "-d", "none"])).len(), 1100);
+    assert_eq!(
+        names(&cluster.json(&["ls", "b/t/many/", "-d", "none"])).len(),
+        1100
+    );
 }
 
 fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
     // Same size and modification time, other content.
-    let same_size = File::options().write(true).open(format!("{source}/a0")).unwrap();
+    let same_size = File::options()
+        .write(true)
+        .open(format!("{source}/a0"))
+        .unwrap();
     let modified = same_size.metadata().unwrap().modified().unwrap();
     same_size.write_all_at(b"A", 0).unwrap();
     same_size.set_modified(modified).unwrap();
-    write(source, "large", &[bytes(1, 3 * MIB), bytes(2, 300_000)].concat());
+    write(
+        source,
+        "large",
+        &[bytes(1, 3 * MIB), bytes(2, 300_000)].concat(),
+    );
     fs::remove_file(format!("{source}/a/b")).unwrap();
     fs::remove_dir(format!("{source}/a")).unwrap();
     write(source, "a", b"now a file");
@@ -135,17 +174,32 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
         ])
     );
     let (puts, reads) = (cluster.calls("put"), cluster.calls("read_piece"));
-    assert_eq!(counts(&cluster.json(&["sync", source, "b/t/", "--delete"])), [3, 5, 1, 0, 0]);
-    assert!(cluster.calls("put") - puts <= 3 * 5, "two small files, two chunks and a manifest block");
-    assert_eq!(counts(&cluster.json(&["sync", "b/t/", copy, "--delete"])), [3, 5, 1, 0, 0]);
-    assert!(cluster.calls("read_piece") - reads < 12, "the file's first 12 chunks were downloaded again");
+    assert_eq!(
+        counts(&cluster.json(&["sync", source, "b/t/", "--delete"])),
+        [3, 5, 1, 0, 0]
+    );
+    assert!(
+        cluster.calls("put") - puts <= 3 * 5,
+        "two small files, two chunks and a manifest block"
+    );
+    assert_eq!(
+        counts(&cluster.json(&["sync", "b/t/", copy, "--delete"])),
+        [3, 5, 1, 0, 0]
+    );
+    assert!(
+        cluster.calls("read_piece") - reads < 12,
+        "the file's first 12 chunks were downloaded again"
+    );
     assert!(tree(copy) == tree(source));
 
     // And the reverse: a local file where an object needs a directory.
     let other = cluster.path("other-copy");
     write(&other, "é ü", b"in the way");
     write(&other, "z/extra", b"extra");
-    assert_eq!(counts(&cluster.json(&["sync", "b/t/", &other, "--delete"])), [8, 0, 2, 0, 0]);
+    assert_eq!(
+        counts(&cluster.json(&["sync", "b/t/", &other, "--delete"])),
+        [8, 0, 2, 0, 0]
+    );
     assert!(tree(&other) == tree(source));
 }
 
@@ -158,64 +212,125 @@ fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
     symlink(cluster.path("moved"), format!("{source}/linked")).unwrap();
     write(source, "new.log", b"log");
     let summary = cluster.json(&["sync", source, "b/t/", "--delete", "--exclude", "*.log"]);
-    assert_eq!((counts(&summary), names(&summary["skips"])), ([0, 8, 0, 1, 0], vec!["linked"]));
+    assert_eq!(
+        (counts(&summary), names(&summary["skips"])),
+        ([0, 8, 0, 1, 0], vec!["linked"])
+    );
     assert_eq!(
         counts(&cluster.json(&["sync", source, "b/t/", "--delete", "--include", "*.log"])),
         [1, 0, 1, 0, 0]
     );
     let empty = cluster.path("unmounted");
-    cluster.fails(&["sync", &empty, "b/t/", "--delete"]).expect(1, "local");
+    cluster
+        .fails(&["sync", &empty, "b/t/", "--delete"])
+        .expect(1, "local");
     fs::create_dir(&empty).unwrap();
     symlink("nowhere", format!("{empty}/link")).unwrap();
-    cluster.fails(&["sync", &empty, "b/t/", "--delete"]).expect(5, "unsafe");
+    cluster
+        .fails(&["sync", &empty, "b/t/", "--delete"])
+        .expect(5, "unsafe");
     cluster.assert_content("b/t/linked/x", b"x");
 
     // A file that fails may be the new name of an object.
     write(&empty, "re\nnamed", b"x");
     write(&empty, "good", b"x");
-    cluster.fails(&["sync", &empty, "b/t/linked/", "--delete"]).expect(1, "files_failed");
-    assert_eq!(names(&cluster.json(&["ls", "b/t/linked/"])), ["t/linked/good", "t/linked/x"]);
-    cluster.fails(&["sync", "src/", "b/t/", "--delete"]).expect(2, "usage");
+    cluster
+        .fails(&["sync", &empty, "b/t/linked/", "--delete"])
+        .expect(1, "files_failed");
+    assert_eq!(
+        names(&cluster.json(&["ls", "b/t/linked/"])),
+        ["t/linked/good", "t/linked/x"]
+    );
+    cluster
+        .fails(&["sync", "src/", "b/t/", "--delete"])
+        .expect(2, "usage");
 }
 
 fn names_stay_inside_the_target(cluster: &Cluster) {
-    let (file, outside, target) =
-        (cluster.write("evil", b"evil"), cluster.path("jail"), cluster.path("jail/a/target"));
+    let (file, outside, target) = (
+        cluster.write("evil", b"evil"),
+        cluster.path("jail"),
+        cluster.path("jail/a/target"),
+    );
     write(&outside, "victim", b"safe");
     fs::create_dir_all(&target).unwrap();
     symlink(&outside, format!("{target}/dir-link")).unwrap();
     symlink(format!("{outside}/victim"), format!("{target}/file-link")).unwrap();
-    symlink(format!("{outside}/victim"), format!("{target}/.part-link.wmall-part")).unwrap();
+    symlink(
+        format!("{outside}/victim"),
+        format!("{target}/.part-link.wmall-part"),
+    )
+    .unwrap();
     let absolute = format!("{outside}/victim");
-    let bad =
-        ["../../victim", &absolute, "both/below", "dir-link/victim", "file-link", "part-link", "x/../../y"];
+    let bad = [
+        "../../victim",
+        &absolute,
+        "both/below",
+        "dir-link/victim",
+        "file-link",
+        "part-link",
+        "x/../../y",
+    ];
     for name in bad.iter().chain(&["both", "good"]) {
         cluster.put(&file, &[&format!("b/evil/{name}")]);
     }
     let get = ["get", "-r", "b/evil/", "-O", &target];
     assert_eq!(names(&cluster.json_any(&get)["failures"]), bad);
     cluster.fails(&get).expect(1, "files_failed");
-    let expected = [("a/target/both", b"evil"), ("a/target/good", b"evil"), ("victim", b"safe")];
-    assert_eq!(tree(&outside), expected.map(|(name, content)| (name.to_string(), content.to_vec())).into());
+    let expected = [
+        ("a/target/both", b"evil"),
+        ("a/target/good", b"evil"),
+        ("victim", b"safe"),
+    ];
+    assert_eq!(
+        tree(&outside),
+        expected
+            .map(|(name, content)| (name.to_string(), content.to_vec()))
+            .into()
+    );
 }
 
 fn bad_files_fail_alone(cluster: &Cluster) {
     let source = cluster.path("odd");
     write(&source, "good", b"good");
     write(&source, "new\nline", b"x");
-    fs::write(Path::new(&source).join(OsStr::from_bytes(b"latin-\xe9")), b"x").unwrap();
-    assert!(Command::new("mkfifo").arg(format!("{source}/pipe")).status().unwrap().success());
+    fs::write(
+        Path::new(&source).join(OsStr::from_bytes(b"latin-\xe9")),
+        b"x",
+    )
+    .unwrap();
+    assert!(
+        Command::new("mkfifo")
+            .arg(format!("{source}/pipe"))
+            .status()
+            .unwrap()
+            .success()
+    );
     let summary = cluster.json_any(&["put", "-r", &source, "b/odd/"]);
     assert_eq!(
         (counts(&summary), names(&summary["failures"])),
         ([1, 0, 0, 1, 2], vec!["latin-\u{fffd}", "new\nline"])
     );
-    let [good, absent, other] =
-        [format!("{source}/good"), format!("{source}/absent"), cluster.write("other", b"o")];
+    let [good, absent, other] = [
+        format!("{source}/good"),
+        format!("{source}/absent"),
+        cluster.write("other", b"o"),
+    ];
     let failed = cluster.fails(&["put", &good, &absent, &other, "b/several/"]);
-    assert!(failed.expect(1, "files_failed").stdout.contains("\"absent\""), "{failed:?}");
-    assert_eq!(names(&cluster.json(&["ls", "b/several/"])), ["several/good", "several/other"]);
-    cluster.fails(&["put", &good, &other, "b/one-name"]).expect(2, "usage");
+    assert!(
+        failed
+            .expect(1, "files_failed")
+            .stdout
+            .contains("\"absent\""),
+        "{failed:?}"
+    );
+    assert_eq!(
+        names(&cluster.json(&["ls", "b/several/"])),
+        ["several/good", "several/other"]
+    );
+    cluster
+        .fails(&["put", &good, &other, "b/one-name"])
+        .expect(2, "usage");
 }
 
 #[test]
@@ -223,23 +338,53 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
     let (cluster, stop) = (cluster(), AtomicBool::new(false));
     let source = cluster.path("node");
     let files = [("small", 64 << 10), ("large", 2 * MIB)];
-    files.iter().for_each(|(name, size)| write(&source, name, &vec![0; *size]));
+    files
+        .iter()
+        .for_each(|(name, size)| write(&source, name, &vec![0; *size]));
     let stored = |name: &str| {
-        let output = wmall(&["--config", &cluster.config(), "-q", "get", &format!("b/w/{name}"), "-O", "-"]);
+        let output = wmall(&[
+            "--config",
+            &cluster.config(),
+            "-q",
+            "get",
+            &format!("b/w/{name}"),
+            "-O",
+            "-",
+        ]);
         output.status.success().then_some(output.stdout)
     };
-    let mut watch = cluster.spawn(&["sync", &source, "b/w/", "--watch", "--delete", "--interval", "100ms"]);
+    let mut watch = cluster.spawn(&[
+        "sync",
+        &source,
+        "b/w/",
+        "--watch",
+        "--delete",
+        "--interval",
+        "100ms",
+    ]);
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-        wait_until("the first pass", LIMIT, || stored("large").is_some() && stored("small").is_some());
+        wait_until("the first pass", LIMIT, || {
+            stored("large").is_some() && stored("small").is_some()
+        });
         std::thread::scope(|scope| {
             // Rewrites the files in place, a quarter at a time, so that they are mixed most of the time.
             scope.spawn(|| {
-                for version in (1..=u8::MAX).cycle().take(3000).take_while(|_| !stop.load(Ordering::Relaxed))
+                for version in (1..=u8::MAX)
+                    .cycle()
+                    .take(3000)
+                    .take_while(|_| !stop.load(Ordering::Relaxed))
                 {
                     for quarter in 0..4 {
                         for (name, size) in files {
-                            let file = File::options().write(true).open(format!("{source}/{name}")).unwrap();
-                            file.write_all_at(&vec![version; size / 4], (quarter * size / 4) as u64).unwrap();
+                            let file = File::options()
+                                .write(true)
+                                .open(format!("{source}/{name}"))
+                                .unwrap();
+                            file.write_all_at(
+                                &vec![version; size / 4],
+                                (quarter * size / 4) as u64,
+                            )
+                            .unwrap();
                         }
                         std::thread::sleep(Duration::from_millis(5));
                     }
@@ -254,17 +399,27 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
         fs::remove_file(format!("{source}/first")).unwrap();
         wait_until("the last versions are stored", LIMIT, || {
             stored("first").is_none()
-                && tree(&source).into_iter().all(|(name, content)| stored(&name) == Some(content))
+                && tree(&source)
+                    .into_iter()
+                    .all(|(name, content)| stored(&name) == Some(content))
         });
     }));
     watch.kill().unwrap();
     watch.wait().unwrap();
     outcome.unwrap();
     let versions = cluster.json(&["ls", "b/w/", "--removed"]);
-    for version in versions.as_array().unwrap().iter().filter(|version| version["name"] != "w/first") {
+    for version in versions
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|version| version["name"] != "w/first")
+    {
         let cid = version["object"]["file"].as_str().unwrap();
         let content = wmall(&["--config", &cluster.config(), "-q", "get", cid, "-O", "-"]).stdout;
-        assert!(!content.is_empty() && content.iter().all(|byte| *byte == content[0]), "{version} is torn");
+        assert!(
+            !content.is_empty() && content.iter().all(|byte| *byte == content[0]),
+            "{version} is torn"
+        );
     }
 }
 
@@ -276,21 +431,39 @@ fn interrupted_transfers_continue_with_what_is_missing() {
     let file = cluster.write("large", &content);
     for pool in ["rs", "3x"] {
         abandon_upload(&cluster, pool, &content[..16 * MIB]);
-        let summary = cluster.json(&["put", &file, "--pool", pool, "--chunk-size", "1M", "--ack", "all"]);
-        assert_eq!((&summary["known_chunks"], &summary["tickets"]), (&json!(16), &json!(0)), "{pool}");
+        let summary = cluster.json(&[
+            "put",
+            &file,
+            "--pool",
+            pool,
+            "--chunk-size",
+            "1M",
+            "--ack",
+            "all",
+        ]);
+        assert_eq!(
+            (&summary["known_chunks"], &summary["tickets"]),
+            (&json!(16), &json!(0)),
+            "{pool}"
+        );
         cluster.run(&["verify", summary["id"].as_str().unwrap(), "--deep"]);
     }
     cluster.put(&file, &["b/large", "--chunk-size", "1M"]);
 
-    let (out, part) = (cluster.path("out/large"), cluster.path("out/.large.wmall-part"));
+    let (out, part) = (
+        cluster.path("out/large"),
+        cluster.path("out/.large.wmall-part"),
+    );
     fs::create_dir(cluster.path("out")).unwrap();
     let data = ["data-1", "data-2", "data-3"];
-    data.iter().for_each(|node| cluster.signal(node, Signal::STOP));
+    data.iter()
+        .for_each(|node| cluster.signal(node, Signal::STOP));
     let mut get = cluster.spawn(&["get", "b/large", "-O", &out]);
     wait_until("the part file exists", LIMIT, || Path::new(&part).exists());
     get.kill().unwrap();
     get.wait().unwrap();
-    data.iter().for_each(|node| cluster.signal(node, Signal::CONT));
+    data.iter()
+        .for_each(|node| cluster.signal(node, Signal::CONT));
     assert!(!Path::new(&out).exists());
 
     // The download got as far as chunk 20, and chunk 3 has been damaged since.
@@ -299,13 +472,19 @@ fn interrupted_transfers_continue_with_what_is_missing() {
     fs::write(&part, partial).unwrap();
     let output = wmall(&["--config", &cluster.config(), "get", "b/large", "-O", &out]);
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && stderr.contains("resumed: 19.00 MiB"), "{stderr}");
+    assert!(
+        output.status.success() && stderr.contains("resumed: 19.00 MiB"),
+        "{stderr}"
+    );
     assert!(tree(&cluster.path("out")) == [("large".to_string(), content)].into());
 }
 
 /// Sends `content` to the data nodes and stops before the commit, as a killed `put` does.
 fn abandon_upload(cluster: &Cluster, pool: &str, content: &[u8]) {
-    let killed = || ClientError::Local { what: "killed", source: std::io::ErrorKind::Interrupted.into() };
+    let killed = || ClientError::Local {
+        what: "killed",
+        source: std::io::ErrorKind::Interrupted.into(),
+    };
     let options = PutOptions {
         pool: Some(pool.parse().unwrap()),
         chunk_size: Some(MIB as u32),
@@ -314,8 +493,12 @@ fn abandon_upload(cluster: &Cluster, pool: &str, content: &[u8]) {
         ..PutOptions::default()
     };
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let client =
-            Client::connect(&ClientConfig::load(Path::new(&cluster.config())).unwrap()).await.unwrap();
-        assert!(matches!(client.put(&mut &*content, &options).await, Err(ClientError::Local { .. })));
+        let client = Client::connect(&ClientConfig::load(Path::new(&cluster.config())).unwrap())
+            .await
+            .unwrap();
+        assert!(matches!(
+            client.put(&mut &*content, &options).await,
+            Err(ClientError::Local { .. })
+        ));
     });
 }

@@ -18,13 +18,23 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     let file = cluster.write("file", &bytes(1, 500_000));
     cluster.put(&file, &["--ack", "all"]);
-    let address = |node: &Value, what: &str| node[what].as_str().and_then(|a| a.parse::<SocketAddr>().ok());
+    let address = |node: &Value, what: &str| {
+        node[what]
+            .as_str()
+            .and_then(|a| a.parse::<SocketAddr>().ok())
+    };
     let before = cluster.processes();
-    let udp = before.iter().flat_map(|n| [address(n, "address"), address(n, "join")]).flatten().collect();
+    let udp = before
+        .iter()
+        .flat_map(|n| [address(n, "address"), address(n, "join")])
+        .flatten()
+        .collect();
     let tcp = before.iter().filter_map(|n| address(n, "ops")).collect();
     let memory: Vec<u64> = before.iter().map(resident_kib).collect();
     let (flood, begun) = (Flood::start(udp, tcp), Instant::now());
-    wait_until("the flood has begun", Duration::from_secs(10), || flood.sent() > 1000);
+    wait_until("the flood has begun", Duration::from_secs(10), || {
+        flood.sent() > 1000
+    });
     let mut rounds = 0;
     while begun.elapsed() < LENGTH {
         let content = bytes(100 + rounds, 300_000);
@@ -33,12 +43,20 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
         cluster.assert_content(&cid, &content);
         rounds += 1;
     }
-    assert!(flood.sent() > 20_000, "{} datagrams are no flood", flood.sent());
+    assert!(
+        flood.sent() > 20_000,
+        "{} datagrams are no flood",
+        flood.sent()
+    );
     let after = cluster.processes();
     for ((node, before), was) in after.iter().zip(&before).zip(memory) {
         assert_eq!(node["pid"], before["pid"], "it is still the same process");
         let now = resident_kib(node);
-        assert!(now < was + GROWTH, "{} grew from {was} to {now} KiB", node["name"]);
+        assert!(
+            now < was + GROWTH,
+            "{} grew from {was} to {now} KiB",
+            node["name"]
+        );
     }
     drop(flood);
     // Joining still works afterwards.

@@ -20,19 +20,39 @@ const MUTATIONS: u64 = 400;
 fn seeds(target: &str) -> Vec<Vec<u8>> {
     let name = NodeName::new("metadata-1").unwrap();
     let manifest =
-        wmall_manifest::Manifest::new(100_000, 65_536, vec![ChunkId([1; 32]), ChunkId([2; 32])]).unwrap();
+        wmall_manifest::Manifest::new(100_000, 65_536, vec![ChunkId([1; 32]), ChunkId([2; 32])])
+            .unwrap();
     match target {
         "codec" => {
-            let request = MetadataRequest::Read { linearizable: true, query: Query::Chunk(ChunkId([7; 32])) };
-            let answer: Result<Response, RpcError> = Err(RpcError::not_found("chunk").hint("look elsewhere"));
-            vec![codec::encode(&request), codec::encode_frame(&request), codec::encode(&answer)]
+            let request = MetadataRequest::Read {
+                linearizable: true,
+                query: Query::Chunk(ChunkId([7; 32])),
+            };
+            let answer: Result<Response, RpcError> =
+                Err(RpcError::not_found("chunk").hint("look elsewhere"));
+            vec![
+                codec::encode(&request),
+                codec::encode_frame(&request),
+                codec::encode(&answer),
+            ]
         }
-        "contract" => vec![fs::read(repository().join("client/contracts/build/stamp-card.wasm")).unwrap()],
-        "request" => vec![codec::encode(&(PoolId(1), ChunkId([7; 32]), [9u8; 16])), vec![1; 200]],
-        "journal" | "segment" => vec![bytes(1, 200), [&64u16.to_le_bytes()[..], b"WREC\x02\x01"].concat()],
+        "contract" => {
+            vec![fs::read(repository().join("client/contracts/build/stamp-card.wasm")).unwrap()]
+        }
+        "request" => vec![
+            codec::encode(&(PoolId(1), ChunkId([7; 32]), [9u8; 16])),
+            vec![1; 200],
+        ],
+        "journal" | "segment" => vec![
+            bytes(1, 200),
+            [&64u16.to_le_bytes()[..], b"WREC\x02\x01"].concat(),
+        ],
         "proof" => {
             let proof = manifest.prove(1).unwrap();
-            vec![serde_json::to_vec(&proof).unwrap(), manifest.blocks().remove(0)]
+            vec![
+                serde_json::to_vec(&proof).unwrap(),
+                manifest.blocks().remove(0),
+            ]
         }
         "join" => {
             let address: wmall_proto::Address = "127.0.0.1:7000".parse().unwrap();
@@ -42,9 +62,17 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
                 secret: [3; 32],
                 role: Role::Data,
                 name: Some(name.clone()),
-                metadata: vec![JoinAddress { name: name.clone(), address: address.clone(), join: address }],
+                metadata: vec![JoinAddress {
+                    name: name.clone(),
+                    address: address.clone(),
+                    join: address,
+                }],
             };
-            let request = JoinRequest { secret: [3; 32], name, csr: vec![0x30; 120] };
+            let request = JoinRequest {
+                secret: [3; 32],
+                name,
+                csr: vec![0x30; 120],
+            };
             vec![token.to_string().into_bytes(), codec::encode(&request)]
         }
         "consensus" => consensus(),
@@ -59,7 +87,10 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
 
 fn sealed() -> Vec<Vec<u8>> {
     use wmall_client::{Keyring, ReaderId, ReaderKey, SealKeys};
-    let (reader, signer) = (ReaderKey::generate(), wmall_chain_api::KeyFile::of_seed([1; 32]));
+    let (reader, signer) = (
+        ReaderKey::generate(),
+        wmall_chain_api::KeyFile::of_seed([1; 32]),
+    );
     vec![
         SealKeys::new([[1; 32]]).seal(b"content").unwrap(),
         Keyring::write(("bucket", 1), vec![reader.id()], &7u8, &signer).unwrap(),
@@ -74,7 +105,13 @@ fn sealed() -> Vec<Vec<u8>> {
 fn zero_knowledge() -> Vec<Vec<u8>> {
     use wmall_chain_runtime::{credentials, shielded};
     use wmall_proofs::{amount, credential};
-    let (owner, opening) = (wmall_ledger::AccountId([1; 32]), amount::Opening { units: 5, seed: [1; 32] });
+    let (owner, opening) = (
+        wmall_ledger::AccountId([1; 32]),
+        amount::Opening {
+            units: 5,
+            seed: [1; 32],
+        },
+    );
     let moved = shielded::Move {
         asset: wmall_ledger::AssetId(0),
         spend: Vec::new(),
@@ -91,8 +128,10 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         reference: String::new(),
         proof: amount::prove(&[0; 32], &[opening], [0; 32]).unwrap(),
     };
-    let (issuer, (secret, request)) =
-        (credential::IssuerKey::of_seed(&[1; 32]).unwrap(), credential::request().unwrap());
+    let (issuer, (secret, request)) = (
+        credential::IssuerKey::of_seed(&[1; 32]).unwrap(),
+        credential::request().unwrap(),
+    );
     let (issuer_key, messages) = (issuer.public(), vec![Vec::new()]);
     let signature = issuer.sign(&request, &[], &messages).unwrap();
     let held = credential::Credential {
@@ -102,8 +141,13 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         signature,
         secret,
     };
-    let ((pseudonym, proof), purpose) =
-        (held.show(&[0; 32], &[], &[0]).unwrap(), credentials::PurposeId { owner, name: "poll".into() });
+    let ((pseudonym, proof), purpose) = (
+        held.show(&[0; 32], &[], &[0]).unwrap(),
+        credentials::PurposeId {
+            owner,
+            name: "poll".into(),
+        },
+    );
     let enrol = credentials::Enrol {
         purpose,
         issuer: owner,
@@ -113,29 +157,53 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         pseudonym,
         proof,
     };
-    vec![shielded::Act::Move(moved).body().payload, credentials::Act::Enrol(enrol).body().payload]
+    vec![
+        shielded::Act::Move(moved).body().payload,
+        credentials::Act::Enrol(enrol).body().payload,
+    ]
 }
 
 /// Returns a genesis, and a transaction for each of its chain's modules.
 fn ledger() -> Vec<Vec<u8>> {
     let genesis = small_genesis();
     let (sender, other) = (AccountId::of(&[1; 32]), AccountId::of(&[2; 32]));
-    let transfer = assets::Act::Transfer { asset: AssetId(0), outputs: vec![(other, 5), (sender, 1)] };
-    let record = records::Record { topic: "t".into(), data: vec![7; 40] };
-    let keys = keys::SetKeys { keys: vec![[1; 32], [2; 32]], threshold: 2 };
-    let members = council::Act::Membership { keys: (1..5).map(|n| [n; 32]).collect(), joining: vec![] };
+    let transfer = assets::Act::Transfer {
+        asset: AssetId(0),
+        outputs: vec![(other, 5), (sender, 1)],
+    };
+    let record = records::Record {
+        topic: "t".into(),
+        data: vec![7; 40],
+    };
+    let keys = keys::SetKeys {
+        keys: vec![[1; 32], [2; 32]],
+        threshold: 2,
+    };
+    let members = council::Act::Membership {
+        keys: (1..5).map(|n| [n; 32]).collect(),
+        joining: vec![],
+    };
     let bodies = [
         (sender, transfer.body()),
         (sender, record.body()),
         (sender, keys.body()),
         (wmall_ledger::council(), members.body()),
-        (wmall_ledger::council(), council::Act::Parameters(genesis.parameters).body()),
+        (
+            wmall_ledger::council(),
+            council::Act::Parameters(genesis.parameters).body(),
+        ),
         (sender, duties::Act::Rejoin { nonce: Nonce(4) }.body()),
     ];
-    let signatures = vec![Signed { key: [1; 32], signature: [0; 64] }];
+    let signatures = vec![Signed {
+        key: [1; 32],
+        signature: [0; 64],
+    }];
     let sent = bodies.into_iter().map(|(sender, body)| {
         let unsigned = Unsigned::new(&genesis.id(), sender, 0, 1000, body);
-        wmall_ledger::encode(&Transaction { unsigned, signatures: signatures.clone() })
+        wmall_ledger::encode(&Transaction {
+            unsigned,
+            signatures: signatures.clone(),
+        })
     });
     sent.chain([wmall_ledger::encode(&genesis)]).collect()
 }
@@ -145,7 +213,12 @@ fn frames() -> Vec<Vec<u8>> {
     let question = wmall_ledger::encode(&(1u32, 5u64, 10u64));
     let submit = wmall_ledger::encode(&(2u32, ledger()));
     let submitted = wmall_ledger::encode(&(3u32, vec![true, false]));
-    vec![question, submit, submitted, wmall_ledger::encode(&(2u32, 0u64, 0u64))]
+    vec![
+        question,
+        submit,
+        submitted,
+        wmall_ledger::encode(&(2u32, 0u64, 0u64)),
+    ]
 }
 
 /// Returns a JSON-RPC call of each method, with plausible parameters.
@@ -158,17 +231,29 @@ fn calls() -> Vec<Vec<u8>> {
         "transaction" => serde_json::json!("AAAA"),
         "until" => serde_json::json!("final"),
         "of" => serde_json::json!({ "topic": "t" }),
-        "from" if parameter["schema"].get("$ref").is_some() => serde_json::json!({ "height": 0, "index": 0 }),
+        "from" if parameter["schema"].get("$ref").is_some() => {
+            serde_json::json!({ "height": 0, "index": 0 })
+        }
         _ => serde_json::json!(1),
     };
     let call = |method: &serde_json::Value| {
-        let params: Vec<_> = method["params"].as_array().unwrap().iter().map(value).collect();
+        let params: Vec<_> = method["params"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(value)
+            .collect();
         let call = serde_json::json!({
             "jsonrpc": "2.0", "id": 1, "method": method["name"], "params": params,
         });
         call.to_string().into_bytes()
     };
-    document["methods"].as_array().unwrap().iter().map(call).collect()
+    document["methods"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(call)
+        .collect()
 }
 
 /// Returns random sequences of consensus messages of every kind, such as a validator might receive during
@@ -181,9 +266,16 @@ fn consensus() -> Vec<Vec<u8>> {
         for _ in 0..40 {
             let (around, view) = (rng.roll(4), rng.roll(3));
             let from = rng.roll(4) as u8;
-            let message =
-                Any { chain: &chain, size: 4, around, epoch: 0, view, asked: Nonce(0), rng: &mut rng }
-                    .message([from + 1; 32]);
+            let message = Any {
+                chain: &chain,
+                size: 4,
+                around,
+                epoch: 0,
+                view,
+                asked: Nonce(0),
+                rng: &mut rng,
+            }
+            .message([from + 1; 32]);
             let message = message.encode();
             if let Ok(length) = u16::try_from(message.len()) {
                 bytes.extend([from, rng.roll(4) as u8]);
@@ -211,7 +303,8 @@ fn no_target_finds_anything_in_what_once_did_or_in_mutations_of_real_messages() 
                 let noise = bytes(seed, 16);
                 let mut mutated = input.clone();
                 for pair in noise.chunks(4).take(1 + seed as usize % 4) {
-                    let at = usize::from(u16::from_le_bytes([pair[0], pair[1]])) % mutated.len().max(1);
+                    let at =
+                        usize::from(u16::from_le_bytes([pair[0], pair[1]])) % mutated.len().max(1);
                     match pair[3] % 4 {
                         0 if at < mutated.len() => mutated[at] ^= 1 << (pair[2] % 8),
                         1 if at < mutated.len() => mutated[at] = pair[2],

@@ -35,51 +35,115 @@ fn writes(cluster: &Cluster) -> u64 {
 
 fn data_calls(cluster: &Cluster, kind: &str) -> u64 {
     let name = format!("wmall_calls_total{{call=\"{kind}\",outcome=\"ok\"}}");
-    (1..=3).map(|n| cluster.metric(&format!("data-{n}"), &name)).sum()
+    (1..=3)
+        .map(|n| cluster.metric(&format!("data-{n}"), &name))
+        .sum()
 }
 
 #[test]
 fn objects_keep_their_bytes_headers_and_cid() {
     let (cluster, s3) = small_cluster();
-    let stored = [("content-type", "text/plain"), ("cache-control", "no-cache"), ("x-amz-meta-height", "7")];
+    let stored = [
+        ("content-type", "text/plain"),
+        ("cache-control", "no-cache"),
+        ("x-amz-meta-height", "7"),
+    ];
     let put = s3
-        .send("PUT /blocks/a%20b", &[&stored[..], &[("x-amz-checksum-crc32", "NhCmhg==")]].concat(), b"hello")
+        .send(
+            "PUT /blocks/a%20b",
+            &[&stored[..], &[("x-amz-checksum-crc32", "NhCmhg==")]].concat(),
+            b"hello",
+        )
         .is(200);
     let etag = "\"5d41402abc4b2a76b9719d911017c592\"";
     assert_eq!(put.header("etag"), etag);
     let got = s3
         .send(
             "GET /blocks/a%20b",
-            &[("x-amz-checksum-mode", "ENABLED"), ("x-amz-request-payer", "requester")],
+            &[
+                ("x-amz-checksum-mode", "ENABLED"),
+                ("x-amz-request-payer", "requester"),
+            ],
             b"",
         )
         .is(200);
-    assert!(stored.iter().all(|(name, value)| got.header(name) == *value));
-    assert_eq!((got.text().as_str(), got.header("x-amz-checksum-crc32")), ("hello", "NhCmhg=="));
-    let unchanged =
-        s3.send("GET /blocks/a%20b", &[("if-none-match", etag), ("x-amz-checksum-mode", "ENABLED")], b"");
+    assert!(
+        stored
+            .iter()
+            .all(|(name, value)| got.header(name) == *value)
+    );
+    assert_eq!(
+        (got.text().as_str(), got.header("x-amz-checksum-crc32")),
+        ("hello", "NhCmhg==")
+    );
+    let unchanged = s3.send(
+        "GET /blocks/a%20b",
+        &[("if-none-match", etag), ("x-amz-checksum-mode", "ENABLED")],
+        b"",
+    );
     assert_eq!(unchanged.is(304).header("x-amz-checksum-crc32"), "");
-    s3.send("GET /blocks/a%20b", &[("if-modified-since", got.header("last-modified"))], b"").is(304);
-    let clamped = s3.send("GET /blocks/a%20b", &[("range", "bytes=3-999")], b"").is(206);
-    assert_eq!((clamped.text().as_str(), clamped.header("content-range")), ("lo", "bytes 3-4/5"));
-    s3.send("GET /blocks/a%20b", &[("range", "bytes=5-")], b"").fails(416, "InvalidRange");
+    s3.send(
+        "GET /blocks/a%20b",
+        &[("if-modified-since", got.header("last-modified"))],
+        b"",
+    )
+    .is(304);
+    let clamped = s3
+        .send("GET /blocks/a%20b", &[("range", "bytes=3-999")], b"")
+        .is(206);
+    assert_eq!(
+        (clamped.text().as_str(), clamped.header("content-range")),
+        ("lo", "bytes 3-4/5")
+    );
+    s3.send("GET /blocks/a%20b", &[("range", "bytes=5-")], b"")
+        .fails(416, "InvalidRange");
     s3.call("GET /blocks/missing").fails(404, "NoSuchKey");
     s3.call("GET /missing/a").fails(404, "NoSuchBucket");
 
     // The SDK gives the same bytes the same CID, and an ETag that is no MD5.
     let content = bytes(1, 9 * MIB);
-    let cid = cluster.put(&cluster.write("in", &content), &["blocks/sdk", "--ack", "all"]);
+    let cid = cluster.put(
+        &cluster.write("in", &content),
+        &["blocks/sdk", "--ack", "all"],
+    );
     assert!(s3.call("HEAD /blocks/sdk").header("etag").ends_with("-1\""));
     // A short range is read by leaves, also across the boundary of two chunks.
     let (first, last) = (4 * MIB - 100, 4 * MIB + 100);
     let whole_reads = data_calls(&cluster, "read_piece");
-    let range = s3.send("GET /blocks/sdk", &[("range", &format!("bytes={first}-{last}"))], b"").is(206);
+    let range = s3
+        .send(
+            "GET /blocks/sdk",
+            &[("range", &format!("bytes={first}-{last}"))],
+            b"",
+        )
+        .is(206);
     assert!(range.body == content[first..=last]);
-    assert_eq!((data_calls(&cluster, "read_leaf"), data_calls(&cluster, "read_piece")), (2, whole_reads));
+    assert_eq!(
+        (
+            data_calls(&cluster, "read_leaf"),
+            data_calls(&cluster, "read_piece")
+        ),
+        (2, whole_reads)
+    );
     let before = writes(&cluster);
-    let copy = s3.send("PUT /blocks/copy", &[("x-amz-copy-source", "/blocks/sdk")], b"").is(200);
-    assert!(writes(&cluster) - before <= 3, "only the manifest is written");
-    assert_eq!([copy.header("x-wmall-cid"), s3.put("/blocks/s3", &content).header("x-wmall-cid")], [&cid; 2]);
+    let copy = s3
+        .send(
+            "PUT /blocks/copy",
+            &[("x-amz-copy-source", "/blocks/sdk")],
+            b"",
+        )
+        .is(200);
+    assert!(
+        writes(&cluster) - before <= 3,
+        "only the manifest is written"
+    );
+    assert_eq!(
+        [
+            copy.header("x-wmall-cid"),
+            s3.put("/blocks/s3", &content).header("x-wmall-cid")
+        ],
+        [&cid; 2]
+    );
     assert!(s3.call(&format!("GET /_cid/{cid}")).is(200).body == content);
     let proof = cluster.write("proof", &s3.call("GET /blocks/s3?proof=2").is(200).body);
     cluster.run(&["verify-proof", &proof, "--cid", &cid]);
@@ -87,20 +151,34 @@ fn objects_keep_their_bytes_headers_and_cid() {
     // A name resolves to its current object, although the old content is cached.
     S3::of(&cluster, "gateway-2").put("/blocks/s3", b"new");
     assert_eq!(s3.call("GET /blocks/s3").text(), "new");
-    let empty = s3.send("PUT /blocks/d/1", &[("expect", "100-continue")], b"").is(200);
+    let empty = s3
+        .send("PUT /blocks/d/1", &[("expect", "100-continue")], b"")
+        .is(200);
     assert_eq!(empty.header("connection"), "close");
-    let page = s3.call("GET /blocks?list-type=2&delimiter=%2F&start-after=a%20b&max-keys=2").is(200);
-    assert_eq!((page.all("Key"), page.all("IsTruncated")), (vec!["copy".into()], vec!["true".into()]));
+    let page = s3
+        .call("GET /blocks?list-type=2&delimiter=%2F&start-after=a%20b&max-keys=2")
+        .is(200);
+    assert_eq!(
+        (page.all("Key"), page.all("IsTruncated")),
+        (vec!["copy".into()], vec!["true".into()])
+    );
     assert!(page.all("Prefix").contains(&"d/".into()));
-    assert_eq!(s3.call("GET /blocks?encoding-type=url&prefix=a").all("Key"), ["a%20b"]);
+    assert_eq!(
+        s3.call("GET /blocks?encoding-type=url&prefix=a").all("Key"),
+        ["a%20b"]
+    );
     s3.call("DELETE /blocks").fails(409, "BucketNotEmpty");
     for (request, header) in [
         ("PUT /blocks?website", ("a", "")),
-        ("PUT /blocks/n?x-amz-server-side-encryption=AES256", ("a", "")),
+        (
+            "PUT /blocks/n?x-amz-server-side-encryption=AES256",
+            ("a", ""),
+        ),
         ("PUT /blocks/n", ("x-amz-storage-class", "GLACIER")),
         ("PUT /blocks/n", ("x-amz-server-side-encryption", "AES256")),
     ] {
-        s3.send(request, &[header], b"x").fails(501, "NotImplemented");
+        s3.send(request, &[header], b"x")
+            .fails(501, "NotImplemented");
     }
 }
 
@@ -110,13 +188,26 @@ fn exactly_one_of_a_hundred_conditional_writers_wins() {
     let gateways = [s3, S3::of(&cluster, "gateway-2")];
     let race = |condition: (&str, &str), round: usize| {
         let write = |n: usize| {
-            gateways[n % 2].send("PUT /blocks/lock", &[condition], format!("{round}/{n}").as_bytes()).status
+            gateways[n % 2]
+                .send(
+                    "PUT /blocks/lock",
+                    &[condition],
+                    format!("{round}/{n}").as_bytes(),
+                )
+                .status
         };
         let statuses: Vec<u16> = std::thread::scope(|scope| {
             let writers: Vec<_> = (0..100).map(|n| scope.spawn(move || write(n))).collect();
-            writers.into_iter().map(|writer| writer.join().unwrap()).collect()
+            writers
+                .into_iter()
+                .map(|writer| writer.join().unwrap())
+                .collect()
         });
-        assert_eq!(statuses.iter().filter(|status| **status == 412).count(), 99, "{statuses:?}");
+        assert_eq!(
+            statuses.iter().filter(|status| **status == 412).count(),
+            99,
+            "{statuses:?}"
+        );
         let (winner, got) = (
             statuses.iter().position(|status| *status == 200).unwrap(),
             gateways[0].call("GET /blocks/lock"),
@@ -133,28 +224,59 @@ fn any_gateway_continues_a_multipart_upload() {
     let (cluster, first) = small_cluster();
     let second = S3::of(&cluster, "gateway-2");
     for (seed, part_bytes) in [(1, 8 * MIB), (2, 5 * MIB)] {
-        let (content, upload) = (bytes(seed, 17 * MIB), first.begin_multipart("/blocks/large"));
+        let (content, upload) = (
+            bytes(seed, 17 * MIB),
+            first.begin_multipart("/blocks/large"),
+        );
         let put = |(part, n): (&[u8], usize)| {
-            [&first, &second][n % 2].put(&format!("{upload}&partNumber={n}"), part).header("etag").into()
+            [&first, &second][n % 2]
+                .put(&format!("{upload}&partNumber={n}"), part)
+                .header("etag")
+                .into()
         };
         let etags: Vec<String> = content.chunks(part_bytes).zip(1..).map(put).collect();
-        assert_eq!(second.call(&format!("GET {upload}")).all("PartNumber").len(), etags.len());
-        second.complete(&upload, &etags[1..]).fails(400, "InvalidPart");
+        assert_eq!(
+            second
+                .call(&format!("GET {upload}"))
+                .all("PartNumber")
+                .len(),
+            etags.len()
+        );
+        second
+            .complete(&upload, &etags[1..])
+            .fails(400, "InvalidPart");
         let before = writes(&cluster);
         let done = second.complete(&upload, &etags).is(200);
-        assert_eq!(writes(&cluster) - before <= 6, part_bytes == 8 * MIB, "only aligned parts move no data");
-        assert_eq!(first.complete(&upload, &etags).is(200).all("ETag"), done.all("ETag"), "a retry");
+        assert_eq!(
+            writes(&cluster) - before <= 6,
+            part_bytes == 8 * MIB,
+            "only aligned parts move no data"
+        );
+        assert_eq!(
+            first.complete(&upload, &etags).is(200).all("ETag"),
+            done.all("ETag"),
+            "a retry"
+        );
         let got = first.call("GET /blocks/large");
-        assert!(got.body == content && got.header("etag").ends_with(&format!("-{}\"", etags.len())));
-        assert_eq!(got.header("x-wmall-cid"), cluster.put(&cluster.write("in", &content), &["--ack", "all"]));
+        assert!(
+            got.body == content && got.header("etag").ends_with(&format!("-{}\"", etags.len()))
+        );
+        assert_eq!(
+            got.header("x-wmall-cid"),
+            cluster.put(&cluster.write("in", &content), &["--ack", "all"])
+        );
     }
     cluster.run(&["bucket", "create", "quota", "--max-bytes", "1M"]);
     let (upload, half) = (first.begin_multipart("/quota/x"), vec![1; 600_000]);
     first.put(&format!("{upload}&partNumber=1"), &half);
-    first.send("PUT /quota/y", &[], &half).fails(403, "QuotaExceeded");
+    first
+        .send("PUT /quota/y", &[], &half)
+        .fails(403, "QuotaExceeded");
     assert_eq!(second.call("GET /quota?uploads").all("Key"), ["x"]);
     second.call(&format!("DELETE {upload}")).is(204);
-    first.call(&format!("GET {upload}")).fails(404, "NoSuchUpload");
+    first
+        .call(&format!("GET {upload}"))
+        .fails(404, "NoSuchUpload");
     first.put("/quota/y", &half);
 }
 
@@ -162,14 +284,23 @@ fn any_gateway_continues_a_multipart_upload() {
 fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     let (cluster, admin) = small_cluster();
     cluster.run(&["bucket", "create", "locked", "--retain", "1h"]);
-    let cid = admin.put("/locked/secret", b"secret").header("x-wmall-cid").to_string();
-    admin.call("DELETE /locked/secret").fails(403, "AccessDenied");
+    let cid = admin
+        .put("/locked/secret", b"secret")
+        .header("x-wmall-cid")
+        .to_string();
+    admin
+        .call("DELETE /locked/secret")
+        .fails(403, "AccessDenied");
     cluster.run(&["user", "set", "tool", "blocks:write"]);
     let writer = admin.with_new_key(&cluster, &["--user", "tool"]);
     let reader = admin.with_new_key(&cluster, &["--user", "tool", "--scope", "*:read"]);
     for name in ["b.era1", "a%22%3Cb%3E", "sub/c"] {
         writer
-            .send(&format!("PUT /blocks/era/{name}"), &[("content-type", "text/html")], b"<script>")
+            .send(
+                &format!("PUT /blocks/era/{name}"),
+                &[("content-type", "text/html")],
+                b"<script>",
+            )
             .is(200);
     }
     assert_eq!(reader.call("GET /").all("Name"), ["blocks"]);
@@ -186,12 +317,26 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     ] {
         caller.call(request).fails(403, "AccessDenied");
     }
-    writer.send("PUT /blocks/x", &[("x-amz-copy-source", "locked/secret")], b"").fails(403, "AccessDenied");
-    let forged = S3 { key: Some((writer.key.clone().unwrap().0, "0".repeat(40))), ..writer.clone() };
-    forged.call("GET /blocks/era/b.era1").fails(403, "SignatureDoesNotMatch");
-    S3 { region: "eu-west-1", ..writer.clone() }
-        .call("GET /blocks/x")
-        .fails(400, "AuthorizationHeaderMalformed");
+    writer
+        .send(
+            "PUT /blocks/x",
+            &[("x-amz-copy-source", "locked/secret")],
+            b"",
+        )
+        .fails(403, "AccessDenied");
+    let forged = S3 {
+        key: Some((writer.key.clone().unwrap().0, "0".repeat(40))),
+        ..writer.clone()
+    };
+    forged
+        .call("GET /blocks/era/b.era1")
+        .fails(403, "SignatureDoesNotMatch");
+    S3 {
+        region: "eu-west-1",
+        ..writer.clone()
+    }
+    .call("GET /blocks/x")
+    .fails(400, "AuthorizationHeaderMalformed");
 
     let mut share = Command::new(binary());
     let url = share
@@ -200,18 +345,36 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
         .output()
         .unwrap()
         .stdout;
-    let shared =
-        format!("GET {}", String::from_utf8(url).unwrap().trim().split_once(&admin.address).unwrap().1);
+    let shared = format!(
+        "GET {}",
+        String::from_utf8(url)
+            .unwrap()
+            .trim()
+            .split_once(&admin.address)
+            .unwrap()
+            .1
+    );
     assert_eq!(anonymous.call(&shared).text(), "secret");
-    anonymous.call(&shared.replace("/secret?", "/other?")).fails(403, "SignatureDoesNotMatch");
-    anonymous.send(&shared, &[("x-amz-checksum-mode", "ENABLED")], b"").fails(403, "AccessDenied");
+    anonymous
+        .call(&shared.replace("/secret?", "/other?"))
+        .fails(403, "SignatureDoesNotMatch");
+    anonymous
+        .send(&shared, &[("x-amz-checksum-mode", "ENABLED")], b"")
+        .fails(403, "AccessDenied");
 
     let public_read = [("x-amz-acl", "public-read")];
-    writer.send("PUT /blocks/x", &public_read, b"").fails(403, "AccessDenied");
+    writer
+        .send("PUT /blocks/x", &public_read, b"")
+        .fails(403, "AccessDenied");
     cluster.run(&["bucket", "set", "blocks", "--public"]);
-    assert_eq!(cluster.json(&["bucket", "show", "blocks"])[0]["public"], true);
+    assert_eq!(
+        cluster.json(&["bucket", "show", "blocks"])[0]["public"],
+        true
+    );
     writer.send("PUT /blocks/x", &public_read, b"").is(200);
-    writer.send("PUT /blocks/x", &[("x-amz-acl", "private")], b"").fails(403, "AccessDenied");
+    writer
+        .send("PUT /blocks/x", &[("x-amz-acl", "private")], b"")
+        .fails(403, "AccessDenied");
     let index = anonymous.call("GET /blocks/era/").is(200).text();
     let links: Vec<&str> = index.lines().filter(|line| line.contains("<a ")).collect();
     assert_eq!(
@@ -229,14 +392,32 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
             .header("content-security-policy")
             .starts_with("sandbox")
     );
-    assert!(anonymous.call("GET /blocks/era/b.era1?manifest").is(200).text().contains("\"chunks\""));
-    assert_eq!(anonymous.call("GET /blocks?list-type=2").all("Key").len(), 4);
-    anonymous.call("GET /blocks/missing").fails(404, "NoSuchKey");
-    for request in ["DELETE /blocks/x", "GET /blocks?uploads", "GET /locked/secret", &by_cid] {
+    assert!(
+        anonymous
+            .call("GET /blocks/era/b.era1?manifest")
+            .is(200)
+            .text()
+            .contains("\"chunks\"")
+    );
+    assert_eq!(
+        anonymous.call("GET /blocks?list-type=2").all("Key").len(),
+        4
+    );
+    anonymous
+        .call("GET /blocks/missing")
+        .fails(404, "NoSuchKey");
+    for request in [
+        "DELETE /blocks/x",
+        "GET /blocks?uploads",
+        "GET /locked/secret",
+        &by_cid,
+    ] {
         anonymous.call(request).fails(403, "AccessDenied");
     }
     cluster.run(&["bucket", "set", "blocks", "--public=false"]);
-    anonymous.call("GET /blocks/era/b.era1").fails(403, "AccessDenied");
+    anonymous
+        .call("GET /blocks/era/b.era1")
+        .fails(403, "AccessDenied");
 
     // The metadata nodes check the key of every request, so a cached secret does not delay a removal.
     cluster.run(&["key", "rm", &writer.key.as_ref().unwrap().0]);
@@ -247,14 +428,19 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     assert_eq!(cluster.json(&["key", "ls"]).as_array().unwrap().len(), 1);
     cluster.run(&["node", "revoke", "gateway-1"]);
     wait_until("a revoked gateway serves nothing", LONG, || {
-        [&admin, &anonymous].iter().all(|caller| caller.call("GET /blocks/x").status == 503)
+        [&admin, &anonymous]
+            .iter()
+            .all(|caller| caller.call("GET /blocks/x").status == 503)
     });
 }
 
 #[test]
 fn a_request_that_is_not_understood_changes_nothing() {
     let (cluster, s3) = small_cluster();
-    let cid = s3.put("/blocks/kept", b"precious").header("x-wmall-cid").to_string();
+    let cid = s3
+        .put("/blocks/kept", b"precious")
+        .header("x-wmall-cid")
+        .to_string();
     s3.call("PUT /empty").is(200);
     for request in [
         "PUT /blocks/kept?new",
@@ -266,11 +452,18 @@ fn a_request_that_is_not_understood_changes_nothing() {
         s3.call(request).fails(501, "NotImplemented");
     }
     for header in [("x-amz-new", "false"), ("content-range", "bytes 0-0/8")] {
-        s3.send("PUT /blocks/kept", &[header], b"x").fails(501, "NotImplemented");
+        s3.send("PUT /blocks/kept", &[header], b"x")
+            .fails(501, "NotImplemented");
     }
-    s3.send("PUT /blocks/kept", &[("host", "empty.s3.test")], b"x").fails(400, "InvalidRequest");
+    s3.send("PUT /blocks/kept", &[("host", "empty.s3.test")], b"x")
+        .fails(400, "InvalidRequest");
     for host in ["s3.test", "blocks.test"] {
-        assert_eq!(s3.send("GET /blocks/kept?v=2", &[("host", host)], b"").is(200).text(), "precious");
+        assert_eq!(
+            s3.send("GET /blocks/kept?v=2", &[("host", host)], b"")
+                .is(200)
+                .text(),
+            "precious"
+        );
     }
 
     cluster.run(&["bucket", "set", "blocks", "--public"]);

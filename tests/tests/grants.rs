@@ -9,8 +9,8 @@ use wmall_proto::chunk::ChunkCommit;
 use wmall_proto::grant::{GRANT_TTL_MS, Pass, possession};
 use wmall_proto::identity::Actor;
 use wmall_proto::rpc::{
-    Ack, AttestRequest, CheckRequest, CommitRequest, Condition, DataRequest, MetadataRequest, PutRequest,
-    Query, QueryReply, ReadRequest, Request, Response,
+    Ack, AttestRequest, CheckRequest, CommitRequest, Condition, DataRequest, MetadataRequest,
+    PutRequest, Query, QueryReply, ReadRequest, Request, Response,
 };
 use wmall_proto::{ChunkId, ErrorCode, FileId, PoolId, RequestId, UploadId};
 use wmall_runtime::clock::now_ms;
@@ -32,7 +32,10 @@ struct Caller {
 impl Caller {
     async fn of(config: &str) -> Self {
         let config = ClientConfig::load(Path::new(config)).unwrap();
-        let (identity, member) = (Identity::load(&config.identity_dir).unwrap(), &config.metadata[0]);
+        let (identity, member) = (
+            Identity::load(&config.identity_dir).unwrap(),
+            &config.metadata[0],
+        );
         Self {
             client: Client::connect(&config).await.unwrap(),
             endpoint: Endpoint::client(&identity).unwrap(),
@@ -46,56 +49,124 @@ impl Caller {
     }
 
     async fn ask(&self, request: MetadataRequest) -> Result<Response, ErrorCode> {
-        self.endpoint.call(&self.leader, &request.into(), TIMEOUT).await.map_err(|error| error.code)
+        self.endpoint
+            .call(&self.leader, &request.into(), TIMEOUT)
+            .await
+            .map_err(|error| error.code)
     }
 
     async fn pass(&self, query: Query) -> Result<Pass, ErrorCode> {
-        let response = self.ask(MetadataRequest::Read { linearizable: true, query }).await?;
-        let Response::Read(QueryReply::Grant(Some(grant))) = response else { panic!("{response:?}") };
+        let response = self
+            .ask(MetadataRequest::Read {
+                linearizable: true,
+                query,
+            })
+            .await?;
+        let Response::Read(QueryReply::Grant(Some(grant))) = response else {
+            panic!("{response:?}")
+        };
         Ok(grant.pass(0).unwrap())
     }
 
     /// Sends a request to the data node in the chunk's first slot.
     async fn send(&self, chunk: ChunkId, request: Request) -> Result<(), ErrorCode> {
         let topology = self.client.topology();
-        let node = topology.node_of(topology.row_of(POOL, &chunk).unwrap().1.slots[0]).unwrap();
-        let reply = self.endpoint.ask(&Target::data(&node.name, &node.address), &request, TIMEOUT).await;
+        let node = topology
+            .node_of(topology.row_of(POOL, &chunk).unwrap().1.slots[0])
+            .unwrap();
+        let reply = self
+            .endpoint
+            .ask(&Target::data(&node.name, &node.address), &request, TIMEOUT)
+            .await;
         reply.map(drop).map_err(|error| error.code)
     }
 
     /// Returns the result of each call that reveals something about a chunk.
-    async fn try_every_call(&self, chunk: ChunkId, pass: Option<Pass>) -> Vec<Result<(), ErrorCode>> {
-        let (disk, mut results) =
-            (self.client.topology().row_of(POOL, &chunk).unwrap().1.slots[0], Vec::new());
-        let read = ReadRequest { pool: POOL, chunk, disk: None, slot: None, offset: 0, length: 100 };
+    async fn try_every_call(
+        &self,
+        chunk: ChunkId,
+        pass: Option<Pass>,
+    ) -> Vec<Result<(), ErrorCode>> {
+        let (disk, mut results) = (
+            self.client.topology().row_of(POOL, &chunk).unwrap().1.slots[0],
+            Vec::new(),
+        );
+        let read = ReadRequest {
+            pool: POOL,
+            chunk,
+            disk: None,
+            slot: None,
+            offset: 0,
+            length: 100,
+        };
         for request in [
             DataRequest::ReadPiece(read.clone()),
             DataRequest::ReadLeaf(read.clone()),
             DataRequest::ReadBatch(vec![read]),
-            DataRequest::CheckPiece(CheckRequest { pool: POOL, chunk, disk: None, slot: None, digest: None }),
-            DataRequest::Attest(AttestRequest { disk, slot: 0, pool: POOL, chunk, nonce: [0; 16] }),
+            DataRequest::CheckPiece(CheckRequest {
+                pool: POOL,
+                chunk,
+                disk: None,
+                slot: None,
+                digest: None,
+            }),
+            DataRequest::Attest(AttestRequest {
+                disk,
+                slot: 0,
+                pool: POOL,
+                chunk,
+                nonce: [0; 16],
+            }),
         ] {
-            results.push(self.send(chunk, Request::Granted(Vec::from_iter(pass), request)).await);
+            results.push(
+                self.send(chunk, Request::Granted(Vec::from_iter(pass), request))
+                    .await,
+            );
         }
         results
     }
 
     async fn read(&self, file: FileId) -> Result<Vec<u8>, ErrorCode> {
-        self.client.read(&Source::File(file), u64::MAX).await.map_err(|error| error.code())
+        self.client
+            .read(&Source::File(file), u64::MAX)
+            .await
+            .map_err(|error| error.code())
     }
 
-    async fn put(&self, (bucket, name): (&str, &str), content: &[u8], chunk_size: u32) -> (Manifest, u64) {
+    async fn put(
+        &self,
+        (bucket, name): (&str, &str),
+        content: &[u8],
+        chunk_size: u32,
+    ) -> (Manifest, u64) {
         let object = Some((bucket.parse().unwrap(), name.parse().unwrap()));
-        let options =
-            PutOptions { object, ack: Ack::All, chunk_size: Some(chunk_size), ..PutOptions::default() };
-        let stored = self.client.put_seekable(&mut std::io::Cursor::new(content), &options).await.unwrap();
-        (self.client.manifest(&Source::File(stored.id)).await.unwrap().0, stored.known_chunks)
+        let options = PutOptions {
+            object,
+            ack: Ack::All,
+            chunk_size: Some(chunk_size),
+            ..PutOptions::default()
+        };
+        let stored = self
+            .client
+            .put_seekable(&mut std::io::Cursor::new(content), &options)
+            .await
+            .unwrap();
+        (
+            self.client
+                .manifest(&Source::File(stored.id))
+                .await
+                .unwrap()
+                .0,
+            stored.known_chunks,
+        )
     }
 }
 
 fn up(options: &[&str]) -> Cluster {
     let cluster = Cluster::up_with(&[&["--data", "3"], options].concat());
-    ["ours", "theirs"].iter().for_each(|bucket| drop(cluster.run(&["bucket", "create", bucket])));
+    ["ours", "theirs"]
+        .iter()
+        .for_each(|bucket| drop(cluster.run(&["bucket", "create", bucket])));
     cluster
 }
 
@@ -105,8 +176,18 @@ async fn knowing_chunk_ids_gives_no_access(
     alice: &Caller,
     (file, content): (&Manifest, &[u8]),
 ) {
-    let (chunk, length, upload) = (file.chunks()[0], content.len() as u32, UploadId::new(now_ms(), [1; 10]));
-    let row_version = mallory.client.topology().row_of(POOL, &chunk).unwrap().1.version;
+    let (chunk, length, upload) = (
+        file.chunks()[0],
+        content.len() as u32,
+        UploadId::new(now_ms(), [1; 10]),
+    );
+    let row_version = mallory
+        .client
+        .topology()
+        .row_of(POOL, &chunk)
+        .unwrap()
+        .1
+        .version;
     let commit = CommitRequest::File {
         upload,
         pool: POOL,
@@ -116,11 +197,21 @@ async fn knowing_chunk_ids_gives_no_access(
         object: Some(("theirs".parse().unwrap(), "stolen".parse().unwrap())),
         condition: Condition::None,
         parts: 0,
-        chunks: vec![ChunkCommit { id: chunk, length, row_version, digests: vec![], receipts: vec![] }],
+        chunks: vec![ChunkCommit {
+            id: chunk,
+            length,
+            row_version,
+            digests: vec![],
+            receipts: vec![],
+        }],
         ack: Ack::Quorum,
     };
-    let committed =
-        mallory.ask(MetadataRequest::Commit { request: RequestId::new(now_ms(), [1; 10]), commit }).await;
+    let committed = mallory
+        .ask(MetadataRequest::Commit {
+            request: RequestId::new(now_ms(), [1; 10]),
+            commit,
+        })
+        .await;
     assert_eq!(committed, Ok(Response::NeedChunks(vec![chunk])));
     let claim = PutRequest {
         upload,
@@ -137,22 +228,39 @@ async fn knowing_chunk_ids_gives_no_access(
     for request in [DataRequest::ClaimPiece(claim).into(), stolen] {
         assert_eq!(mallory.send(chunk, request).await, Err(ErrorCode::Denied));
     }
-    let salvage = Query::Salvage { file: FileId([0; 32]), chunks: vec![chunk] };
+    let salvage = Query::Salvage {
+        file: FileId([0; 32]),
+        chunks: vec![chunk],
+    };
     assert_eq!(mallory.pass(salvage).await, Err(ErrorCode::Denied));
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
     // A user who has the bytes still need not send them.
-    assert_eq!(mallory.put(("theirs", "own copy"), content, file.chunk_size()).await.1, 1);
+    assert_eq!(
+        mallory
+            .put(("theirs", "own copy"), content, file.chunk_size())
+            .await
+            .1,
+        1
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     let cluster = up(&["--metadata", "1"]);
-    cluster.wait_answer(&["user", "grants"], "a new cluster enforces grants", TIMEOUT, |state| {
-        state["grants"] == "on"
-    });
+    cluster.wait_answer(
+        &["user", "grants"],
+        "a new cluster enforces grants",
+        TIMEOUT,
+        |state| state["grants"] == "on",
+    );
     // Each data node learns the setting with its next poll.
     wait_until("the data nodes enforce grants", TIMEOUT, || {
-        (1..=3).all(|n| cluster.folder().join(format!("nodes/data-{n}/identity/grants-enforced")).exists())
+        (1..=3).all(|n| {
+            cluster
+                .folder()
+                .join(format!("nodes/data-{n}/identity/grants-enforced"))
+                .exists()
+        })
     });
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
     let mallory = Caller::user(&cluster, "mallory", "theirs:admin").await;
@@ -161,25 +269,64 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
         alice.put(("ours", "a"), &content, 1 << 20).await,
         alice.put(("ours", "b"), b"other", 1 << 20).await,
     );
-    let (chunk, grant) = (file.chunks()[0], |file: &Manifest| Query::Grant { file: file.id(), first: 0 });
+    let (chunk, grant) = (file.chunks()[0], |file: &Manifest| Query::Grant {
+        file: file.id(),
+        first: 0,
+    });
     let pass = alice.pass(grant(&file)).await.unwrap();
     assert_eq!(alice.try_every_call(chunk, Some(pass)).await, [Ok(()); 5]);
 
     let node = Caller::of(&cluster.config_for("nodes/data-1/identity")).await;
-    let key = node.ask(MetadataRequest::GrantKey { linearizable: true }).await;
-    let Ok(Response::GrantKey(Some(key))) = key else { panic!("{key:?}") };
-    let expired = key.grant(&alice.actor, file.id(), &[chunk], now_ms() - GRANT_TTL_MS - 60_000).pass(0);
+    let key = node
+        .ask(MetadataRequest::GrantKey { linearizable: true })
+        .await;
+    let Ok(Response::GrantKey(Some(key))) = key else {
+        panic!("{key:?}")
+    };
+    let expired = key
+        .grant(
+            &alice.actor,
+            file.id(),
+            &[chunk],
+            now_ms() - GRANT_TTL_MS - 60_000,
+        )
+        .pass(0);
     let of_other = alice.pass(grant(&other)).await.unwrap();
     for (what, caller, shown) in [
         ("missing", &alice, None),
         ("stolen", &mallory, Some(pass)),
         ("expired", &alice, expired),
-        ("extended", &alice, Some(Pass { expires_ms: pass.expires_ms + 1, ..pass })),
-        ("of a future key", &alice, Some(Pass { epoch: u64::MAX, ..pass })),
+        (
+            "extended",
+            &alice,
+            Some(Pass {
+                expires_ms: pass.expires_ms + 1,
+                ..pass
+            }),
+        ),
+        (
+            "of a future key",
+            &alice,
+            Some(Pass {
+                epoch: u64::MAX,
+                ..pass
+            }),
+        ),
         ("of another file", &alice, Some(of_other)),
-        ("relabelled", &alice, Some(Pass { file: file.id(), ..of_other })),
+        (
+            "relabelled",
+            &alice,
+            Some(Pass {
+                file: file.id(),
+                ..of_other
+            }),
+        ),
     ] {
-        assert_eq!(caller.try_every_call(chunk, shown).await, [Err(ErrorCode::Denied); 5], "{what}");
+        assert_eq!(
+            caller.try_every_call(chunk, shown).await,
+            [Err(ErrorCode::Denied); 5],
+            "{what}"
+        );
     }
     assert_eq!(mallory.pass(grant(&file)).await, Err(ErrorCode::Denied));
     knowing_chunk_ids_gives_no_access(&mallory, &alice, (&file, &content)).await;
@@ -187,9 +334,18 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     // This file needs three grants. Another user's change of scopes voids them in the middle of a download.
     let long = bytes(2, 300 << 16);
     let source = Source::File(alice.put(("ours", "long"), &long, 1 << 16).await.0.id());
-    assert!(alice.client.verify(&source, true, None).await.unwrap().is_complete());
-    let [mut survives, mut ends] =
-        [alice.client.get(&source, None).await.unwrap(), alice.client.get(&source, None).await.unwrap()];
+    assert!(
+        alice
+            .client
+            .verify(&source, true, None)
+            .await
+            .unwrap()
+            .is_complete()
+    );
+    let [mut survives, mut ends] = [
+        alice.client.get(&source, None).await.unwrap(),
+        alice.client.get(&source, None).await.unwrap(),
+    ];
     let mut received = survives.next().await.unwrap().unwrap().to_vec();
     cluster.run(&["user", "set", "mallory"]);
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -199,7 +355,10 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     let pass = alice.pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "alice", "theirs:read"]);
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(alice.try_every_call(chunk, Some(pass)).await, [Err(ErrorCode::Denied); 5]);
+    assert_eq!(
+        alice.try_every_call(chunk, Some(pass)).await,
+        [Err(ErrorCode::Denied); 5]
+    );
     let started = Instant::now();
     assert_eq!(ends.next().await.unwrap_err().code(), ErrorCode::Denied);
     assert!(started.elapsed() < TIMEOUT, "a denial is not retried");
@@ -211,7 +370,12 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
     let mallory = Caller::user(&cluster, "mallory", "theirs:read").await;
     let (file, _) = alice.put(("ours", "a"), b"secret", 1 << 20).await;
-    assert!(cluster.fails(&["user", "grants", "on"]).stderr.contains("wmall upgrade finalize"));
+    assert!(
+        cluster
+            .fails(&["user", "grants", "on"])
+            .stderr
+            .contains("wmall upgrade finalize")
+    );
     cluster.run(&["upgrade", "finalize"]);
     assert_eq!(mallory.read(file.id()).await.unwrap(), b"secret");
     assert_eq!(cluster.json(&["user", "grants", "on"])["grants"], "on");
@@ -220,7 +384,9 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
     assert_eq!(alice.read(file.id()).await.unwrap(), b"secret");
 
     // The data nodes restart while no metadata node runs, and then one of the three returns.
-    ["metadata-1", "metadata-2", "metadata-3"].iter().for_each(|node| cluster.devnet("kill", node, &[]));
+    ["metadata-1", "metadata-2", "metadata-3"]
+        .iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
     for node in ["data-1", "data-2", "data-3"] {
         cluster.devnet("kill", node, &[]);
         cluster.devnet("start", node, &[]);
@@ -228,15 +394,27 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
     let started = Instant::now();
     loop {
         let results = mallory.try_every_call(file.chunks()[0], None).await;
-        assert!(results.iter().all(Result::is_err) && started.elapsed() < 3 * TIMEOUT, "{results:?}");
+        assert!(
+            results.iter().all(Result::is_err) && started.elapsed() < 3 * TIMEOUT,
+            "{results:?}"
+        );
         if results.contains(&Err(ErrorCode::Busy)) {
             break;
         }
     }
     cluster.devnet("start", "metadata-2", &[]);
     let (config, out) = (cluster.path("alice/client.toml"), cluster.path("out"));
-    let get = ["--config", &config, "get", &file.id().to_string(), "-O", &out];
-    wait_until("a new client reads by id", 3 * TIMEOUT, || wmall_tests::wmall(&get).status.success());
+    let get = [
+        "--config",
+        &config,
+        "get",
+        &file.id().to_string(),
+        "-O",
+        &out,
+    ];
+    wait_until("a new client reads by id", 3 * TIMEOUT, || {
+        wmall_tests::wmall(&get).status.success()
+    });
     assert_eq!(std::fs::read(out).unwrap(), b"secret");
 }
 
@@ -249,15 +427,21 @@ fn a_gateway_reads_by_id_only_what_the_key_may_read() {
         cluster.run(&["user", "set", user, scope]);
         S3::of(&cluster, "gateway-1").with_new_key(&cluster, &["--user", user])
     };
-    let (alice, mallory) = (key_of("alice", "ours:read"), key_of("mallory", "theirs:admin"));
+    let (alice, mallory) = (
+        key_of("alice", "ours:read"),
+        key_of("mallory", "theirs:admin"),
+    );
     assert_eq!(alice.call(&path).is(200).body.len(), 48 << 20);
     mallory.call(&path).fails(403, "AccessDenied");
 
     // The file is in the gateway's cache now, so no data node would stop this download.
     cluster.run(&["bucket", "set", "ours", "--public"]);
     let mut stream = std::net::TcpStream::connect(&alice.address).unwrap();
-    std::io::Write::write_all(&mut stream, b"GET /ours/big HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-        .unwrap();
+    std::io::Write::write_all(
+        &mut stream,
+        b"GET /ours/big HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
+    )
+    .unwrap();
     let mut status = [0; 12];
     std::io::Read::read_exact(&mut stream, &mut status).unwrap();
     assert_eq!(&status, b"HTTP/1.1 200");

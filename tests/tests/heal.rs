@@ -21,14 +21,21 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
         cluster.wait_status("everything is stable", LONG, all_stable);
         cluster.devnet("kill", gone, &[]);
         cluster.wait_status("the loss shows", LONG, |s| chunks(s, &["warning"]) > 0);
-        cluster.wait_status("nothing is on the dead node", LONG, |s| slots(s, gone) == 0 && all_stable(s));
+        cluster.wait_status("nothing is on the dead node", LONG, |s| {
+            slots(s, gone) == 0 && all_stable(s)
+        });
         cluster.assert_deep(&files);
     }
     wait_until("the events tell of it", LONG, || {
         let events = cluster.run(&["events"]);
-        ["disk_down", "slots_move", "their disks are not responding", "moves_arrived"]
-            .iter()
-            .all(|e| events.contains(e))
+        [
+            "disk_down",
+            "slots_move",
+            "their disks are not responding",
+            "moves_arrived",
+        ]
+        .iter()
+        .all(|e| events.contains(e))
     });
     // Four nodes now hold all the data, and puts still work.
     let late = bytes(77, 3 << 20);
@@ -37,7 +44,9 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
     // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
     cluster.devnet("start", "data-2", &[]);
     // Its share among five nodes is 614 slots, and balancing stops within about 5% of that.
-    cluster.wait_status("it is used again", LONG, |s| slots(s, "data-2") >= 580 && all_stable(s));
+    cluster.wait_status("it is used again", LONG, |s| {
+        slots(s, "data-2") >= 580 && all_stable(s)
+    });
     cluster.assert_deep(&files);
 }
 
@@ -47,12 +56,24 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "60s"]);
     put_files(&cluster);
     let before = cluster.json(&["status"]);
-    let shares = |s: &Value| -> Vec<u64> { (1..=5).map(|i| slots(s, &format!("data-{i}"))).collect() };
-    wait_until("it is healthy", LONG, || cluster.json_any(&["health"]).as_array().is_some_and(Vec::is_empty));
+    let shares =
+        |s: &Value| -> Vec<u64> { (1..=5).map(|i| slots(s, &format!("data-{i}"))).collect() };
+    wait_until("it is healthy", LONG, || {
+        cluster
+            .json_any(&["health"])
+            .as_array()
+            .is_some_and(Vec::is_empty)
+    });
     cluster.devnet("kill", "data-3", &[]);
-    cluster.wait_status("it is missed", LONG, |s| node(s, "data-3")["state"] == "suspect");
+    cluster.wait_status("it is missed", LONG, |s| {
+        node(s, "data-3")["state"] == "suspect"
+    });
     let findings = cluster.json_any(&["health"]);
-    let codes = findings.as_array().unwrap().iter().map(|f| f["code"].as_str().unwrap());
+    let codes = findings
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|f| f["code"].as_str().unwrap());
     // Ignore slow disks, which are likely on a machine that is busy with tests.
     let codes: Vec<&str> = codes.filter(|code| *code != "DISK_SLOW").collect();
     assert_eq!(codes, ["CHUNKS_DEGRADED", "NODES_DOWN"], "{findings}");
@@ -84,10 +105,15 @@ fn backfill_goes_on_after_every_crash() {
         cluster.limit_moves(member, 4);
     }
     let mut files = cluster.put_files(1..4, 2 << 20, &["--chunk-size", "256K", "--pool", "3x"]);
-    files.extend(cluster.put_files(4..7, 2 << 20, &["--chunk-size", "256K", "--scheme", "rs:4+2"]));
+    files.extend(cluster.put_files(
+        4..7,
+        2 << 20,
+        &["--chunk-size", "256K", "--scheme", "rs:4+2"],
+    ));
     cluster.wait_status("everything is stable", LONG, all_stable);
     cluster.devnet("kill", "data-1", &[]);
-    let is_under_way = |s: &Value| s["repair"]["moving"].as_u64() > Some(0) && slots(s, "data-1") > 0;
+    let is_under_way =
+        |s: &Value| s["repair"]["moving"].as_u64() > Some(0) && slots(s, "data-1") > 0;
     cluster.wait_status("slots move", LONG, is_under_way);
     let leader = cluster.leader();
     cluster.devnet("kill", &leader, &[]);
@@ -97,11 +123,23 @@ fn backfill_goes_on_after_every_crash() {
         cluster.devnet("start", &name, &[]);
     }
     cluster.devnet("start", &leader, &[]);
-    cluster.wait_status("slots move on", LONG, |s| is_under_way(s) || slots(s, "data-1") == 0);
-    let others: Vec<String> = cluster.nodes().into_iter().filter(|n| n != "data-1").collect();
-    others.iter().for_each(|node| cluster.devnet("kill", node, &[]));
-    others.iter().for_each(|node| cluster.devnet("start", node, &[]));
-    cluster.wait_status("all of it is made anew", LONG, |s| slots(s, "data-1") == 0 && all_stable(s));
+    cluster.wait_status("slots move on", LONG, |s| {
+        is_under_way(s) || slots(s, "data-1") == 0
+    });
+    let others: Vec<String> = cluster
+        .nodes()
+        .into_iter()
+        .filter(|n| n != "data-1")
+        .collect();
+    others
+        .iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
+    others
+        .iter()
+        .for_each(|node| cluster.devnet("start", node, &[]));
+    cluster.wait_status("all of it is made anew", LONG, |s| {
+        slots(s, "data-1") == 0 && all_stable(s)
+    });
     cluster.assert_deep(&files);
 }
 
@@ -123,16 +161,33 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
     let status = cluster.json(&["status"]);
     assert!(chunks(&status, &["danger"]) > 0, "{status}");
     let findings = cluster.json_any(&["health"]);
-    assert!(findings.as_array().unwrap().iter().any(|f| f["code"] == "REPAIR_HALTED"), "{findings}");
+    assert!(
+        findings
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|f| f["code"] == "REPAIR_HALTED"),
+        "{findings}"
+    );
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
-    assert_eq!(held(&cluster.json(&["status"])), before, "nothing was given to others");
+    assert_eq!(
+        held(&cluster.json(&["status"])),
+        before,
+        "nothing was given to others"
+    );
     // One node returns with all its data, and the other is then treated as an ordinary loss.
     cluster.devnet("start", "data-5", &[]);
-    cluster.wait_status("the other one is replaced", LONG, |s| slots(s, "data-2") == 0 && all_stable(s));
+    cluster.wait_status("the other one is replaced", LONG, |s| {
+        slots(s, "data-2") == 0 && all_stable(s)
+    });
     let events = cluster.run(&["events"]);
-    let at = |event: &str| events.find(event).unwrap_or_else(|| panic!("no {event} in {events}"));
+    let at = |event: &str| {
+        events
+            .find(event)
+            .unwrap_or_else(|| panic!("no {event} in {events}"))
+    };
     assert!(
         at("repair_halted") < at("repair_resumed") && at("repair_resumed") < at("slots_move"),
         "{events}"

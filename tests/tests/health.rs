@@ -35,7 +35,14 @@ fn goes(cluster: &Cluster, code: &str) {
 }
 
 fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 fn change(cluster: &Cluster, node: &str, how: impl FnOnce(&mut toml::Table)) {
@@ -61,7 +68,10 @@ fn broken_promises_are_named_until_they_hold_again() {
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
     wait_until("it is healthy", LONG, || is_healthy(&cluster));
     // Copy the disk of data-3, to roll it back later while keeping its start counter.
-    let (disk, before) = (cluster.disk("data-3"), PathBuf::from(cluster.path("before")));
+    let (disk, before) = (
+        cluster.disk("data-3"),
+        PathBuf::from(cluster.path("before")),
+    );
     cluster.devnet("stop", "data-3", &[]);
     copy(&disk, &before);
     cluster.devnet("start", "data-3", &[]);
@@ -73,7 +83,9 @@ fn broken_promises_are_named_until_they_hold_again() {
     fs::remove_dir_all(&disk).unwrap();
     copy(&before, &disk);
     // Restart all members, so that no leader remembers the disk's journal position or the recent commits.
-    MEMBERS.iter().for_each(|member| cluster.devnet("stop", member, &[]));
+    MEMBERS
+        .iter()
+        .for_each(|member| cluster.devnet("stop", member, &[]));
     for member in MEMBERS {
         change(&cluster, member, |config| {
             config.insert("reach_every".into(), "500ms".into());
@@ -83,12 +95,18 @@ fn broken_promises_are_named_until_they_hold_again() {
             config.insert("backup".into(), backup.into());
         });
     }
-    MEMBERS.iter().for_each(|member| cluster.devnet("start", member, &[]));
+    MEMBERS
+        .iter()
+        .for_each(|member| cluster.devnet("start", member, &[]));
     cluster.devnet("start", "data-3", &[]);
     // The missing pieces are detected and rebuilt, either by a read or by the comparison that follows the
     // start.
-    files.iter().for_each(|(cid, _)| drop(cluster.json_any(&["verify", cid, "--deep"])));
-    wait_until("what is gone is missed", LONG, || cluster.run(&["events"]).contains("pieces_bad"));
+    files
+        .iter()
+        .for_each(|(cid, _)| drop(cluster.json_any(&["verify", cid, "--deep"])));
+    wait_until("what is gone is missed", LONG, || {
+        cluster.run(&["events"]).contains("pieces_bad")
+    });
     cluster.wait_status("and made anew", LONG, all_stable);
     // Make data-1 advertise a dead address. Wait until it is unresponsive first, or the new process would be
     // rejected as a duplicate.
@@ -96,16 +114,24 @@ fn broken_promises_are_named_until_they_hold_again() {
     let nowhere = nobody();
     cluster.devnet("stop", "data-1", &[]);
     cluster.wait_status("it is silent", LONG, silent);
-    change(&cluster, "data-1", |config| drop(config.insert("advertise".into(), nowhere.as_str().into())));
+    change(&cluster, "data-1", |config| {
+        drop(config.insert("advertise".into(), nowhere.as_str().into()))
+    });
     cluster.devnet("start", "data-1", &[]);
     // Its heartbeats arrive, but no other node can connect to it.
-    comes(&cluster, "NODE_UNREACHABLE", &format!("data-1 at {nowhere}"));
+    comes(
+        &cluster,
+        "NODE_UNREACHABLE",
+        &format!("data-1 at {nowhere}"),
+    );
     assert_eq!(node(&cluster.json(&["status"]), "data-1")["state"], "up");
     let metric = "wmall_health{code=\"NODE_UNREACHABLE\",severity=\"warning\"}";
     assert_eq!(cluster.metric(&cluster.leader(), metric), 1);
     cluster.devnet("stop", "data-1", &[]);
     cluster.wait_status("it is silent", LONG, silent);
-    change(&cluster, "data-1", |config| drop(config.remove("advertise")));
+    change(&cluster, "data-1", |config| {
+        drop(config.remove("advertise"))
+    });
     cluster.devnet("start", "data-1", &[]);
     goes(&cluster, "NODE_UNREACHABLE");
     // Replace the backup directory with a regular file.
@@ -122,7 +148,10 @@ fn broken_promises_are_named_until_they_hold_again() {
     goes(&cluster, "BACKUP_FAILED");
     // With one of three metadata nodes down, the cluster keeps working and `wmall health` reports the node.
     let leader = cluster.leader();
-    let follower = MEMBERS.into_iter().find(|member| *member != leader).unwrap();
+    let follower = MEMBERS
+        .into_iter()
+        .find(|member| *member != leader)
+        .unwrap();
     cluster.devnet("kill", follower, &[]);
     comes(&cluster, "MEMBERS_SILENT", follower);
     cluster.devnet("start", follower, &[]);
@@ -135,7 +164,13 @@ fn broken_promises_are_named_until_they_hold_again() {
 /// An operator overrides settings of running processes, and reloading the configuration files reverts them.
 fn settings_are_changed_and_taken_back(cluster: &Cluster) {
     cluster.run(&["node", "set", "data-2", "log.filter=debug"]);
-    cluster.run(&["node", "set", "metadata-1", "repair.slots_to_disk=16", "repair.disk_bytes=1GiB"]);
+    cluster.run(&[
+        "node",
+        "set",
+        "metadata-1",
+        "repair.slots_to_disk=16",
+        "repair.disk_bytes=1GiB",
+    ]);
     comes(cluster, "SETTINGS_CHANGED", "2 on metadata-1, 1 on data-2");
     let shown = cluster.run(&["status"]);
     assert!(
@@ -147,15 +182,21 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
         ("data-2", "log.filter=a=b=c"),
         ("metadata-1", "repair.slots_to_disk=x"),
     ] {
-        cluster.fails(&["node", "set", node, setting]).expect(1, "bad_request");
+        cluster
+            .fails(&["node", "set", node, setting])
+            .expect(1, "bad_request");
     }
     let hang_up = |node: &str| cluster.signal(node, Signal::HUP);
     // Reloading an invalid file changes nothing.
-    change(cluster, "data-2", |config| drop(config.insert("nonsense".into(), 1.into())));
+    change(cluster, "data-2", |config| {
+        drop(config.insert("nonsense".into(), 1.into()))
+    });
     hang_up("data-2");
     let log = cluster.folder().join("logs/data-2.log");
     wait_until("it says what is wrong", LONG, || {
-        fs::read_to_string(&log).unwrap().contains("the reloaded configuration is invalid")
+        fs::read_to_string(&log)
+            .unwrap()
+            .contains("the reloaded configuration is invalid")
     });
     assert!(finding(cluster, "SETTINGS_CHANGED").is_some());
     change(cluster, "data-2", |config| drop(config.remove("nonsense")));

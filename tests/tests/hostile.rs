@@ -39,7 +39,11 @@ impl Honest {
             self.puts += 1;
             let content = bytes(1000 + self.puts, length);
             let pool = Some(self.pool.parse().unwrap());
-            let options = PutOptions { pool, chunk_size: Some(1 << 20), ..PutOptions::default() };
+            let options = PutOptions {
+                pool,
+                chunk_size: Some(1 << 20),
+                ..PutOptions::default()
+            };
             let begun = Instant::now();
             let put = self.store.put(&mut content.as_slice(), &options).await;
             let put = put.unwrap_or_else(|e| panic!("a put beside {act}: {e}"));
@@ -48,14 +52,22 @@ impl Honest {
             let got = self.store.get(&Source::File(put.id), None).await;
             let mut got = got.unwrap_or_else(|e| panic!("a get beside {act}: {e}"));
             let mut read = Vec::new();
-            while let Some(part) = got.next().await.unwrap_or_else(|e| panic!("a get beside {act}: {e}")) {
+            while let Some(part) = got
+                .next()
+                .await
+                .unwrap_or_else(|e| panic!("a get beside {act}: {e}"))
+            {
                 read.extend_from_slice(&part);
             }
             took.push(begun.elapsed());
             assert!(read == content, "beside {act} other bytes came back");
         }
         took.sort_unstable();
-        println!("beside {act}: {} calls, p99 {:?}", took.len(), took[(took.len() * 99).div_ceil(100) - 1]);
+        println!(
+            "beside {act}: {} calls, p99 {:?}",
+            took.len(),
+            took[(took.len() * 99).div_ceil(100) - 1]
+        );
     }
 }
 
@@ -66,7 +78,10 @@ fn nobody_pays_for_a_hostile_neighbour() {
     // Make the cluster map several MiB large, and add an erasure-coded pool.
     cluster.run(&["pool", "create", "wide", "--scheme", "3x", "--pgs", "16384"]);
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
-    let (config, config_hostile) = (user(&cluster, "honest", &["*:write"]), user(&cluster, "hostile", &[]));
+    let (config, config_hostile) = (
+        user(&cluster, "honest", &["*:write"]),
+        user(&cluster, "hostile", &[]),
+    );
     let member = &config.metadata[0];
     let leader = Target::metadata(&member.name, &member.address);
     let runtime = Runtime::new().unwrap();
@@ -74,15 +89,24 @@ fn nobody_pays_for_a_hostile_neighbour() {
         let identity = || Identity::load(&config_hostile.identity_dir).unwrap();
         let hostile = Hostile::new(identity());
         let store = Client::connect(&config).await.unwrap();
-        let mut honest = Honest { store: store.clone(), pool: "wide", puts: 0 };
+        let mut honest = Honest {
+            store: store.clone(),
+            pool: "wide",
+            puts: 0,
+        };
         let topology = store.topology();
         let wide = topology.pool_named(&"wide".parse().unwrap()).unwrap().id;
         honest.work("nobody", 2, 3 << 20).await;
 
         let (held, left) = hostile.connect(&leader, 1_100).await;
-        assert!((1..1_000).contains(&left), "{left} of 1,100 connections were let be");
+        assert!(
+            (1..1_000).contains(&left),
+            "{left} of 1,100 connections were let be"
+        );
         // A new client can still connect.
-        let late = Client::connect(&config).await.expect("a place that is kept for others");
+        let late = Client::connect(&config)
+            .await
+            .expect("a place that is kept for others");
         honest.work("1,100 connections", 2, 3 << 20).await;
         late.close().await;
         drop(held);
@@ -96,19 +120,32 @@ fn nobody_pays_for_a_hostile_neighbour() {
         drop(held);
 
         let before = resident_kib(&cluster.process(leader.node.as_str()));
-        let held =
-            hostile.leave_answers(&leader, &MetadataRequest::GetTopology { known: 0 }.into(), 4, 400).await;
+        let held = hostile
+            .leave_answers(
+                &leader,
+                &MetadataRequest::GetTopology { known: 0 }.into(),
+                4,
+                400,
+            )
+            .await;
         honest.work("unread answers", 2, 3 << 20).await;
         let after = resident_kib(&cluster.process(leader.node.as_str()));
         println!("the leader went from {before} to {after} KiB");
-        assert!(after < before + GROWTH, "the leader grew from {before} to {after} KiB");
+        assert!(
+            after < before + GROWTH,
+            "the leader grew from {before} to {after} KiB"
+        );
         drop(held);
 
         let data: Vec<Target> = topology.nodes.values().map(data_target).collect();
         let targets: Vec<Target> = data.iter().cloned().chain([leader.clone()]).collect();
         batches_are_no_stronger(&cluster, &hostile, &store, (&leader, &data[0])).await;
 
-        let held = hostile.flood(&targets, &MetadataRequest::GetTopology { known: u64::MAX }.into(), 64);
+        let held = hostile.flood(
+            &targets,
+            &MetadataRequest::GetTopology { known: u64::MAX }.into(),
+            64,
+        );
         honest.work("a flood of calls", 3, 3 << 20).await;
         let (answered, busy) = held.answered();
         println!("the flood had {answered} answers, {busy} of them busy");
@@ -122,7 +159,10 @@ fn nobody_pays_for_a_hostile_neighbour() {
             let asked = MetadataRequest::GetTopology { known: u64::MAX }.into();
             match endpoint.call(&leader, &asked, Duration::from_secs(5)).await {
                 Err(error) if error.code == ErrorCode::Denied => break,
-                other => assert!(Instant::now() < deadline, "the hostile user is not out: {other:?}"),
+                other => assert!(
+                    Instant::now() < deadline,
+                    "the hostile user is not out: {other:?}"
+                ),
             }
         }
         drop(held);
@@ -140,11 +180,21 @@ async fn batches_are_no_stronger(
     (leader, data): (&Target, &Target),
 ) {
     let work = async |act: &str, round: u64| {
-        let honest = |n: u64| Honest { store: store.clone(), pool: "wide", puts: 1000 * round + 10 * n };
+        let honest = |n: u64| Honest {
+            store: store.clone(),
+            pool: "wide",
+            puts: 1000 * round + 10 * n,
+        };
         join_all((0..16).map(async |n| honest(n).work(act, 2, 5000).await)).await;
     };
-    let options = PutOptions { ack: Ack::All, ..PutOptions::default() };
-    let put = store.put(&mut bytes(5, MAX_PIECE_BYTES).as_slice(), &options).await.unwrap();
+    let options = PutOptions {
+        ack: Ack::All,
+        ..PutOptions::default()
+    };
+    let put = store
+        .put(&mut bytes(5, MAX_PIECE_BYTES).as_slice(), &options)
+        .await
+        .unwrap();
     let (manifest, pool) = store.manifest(&Source::File(put.id)).await.unwrap();
 
     let held = hostile.announce_batches(&store.topology(), pool, 200).await;
@@ -160,14 +210,23 @@ async fn batches_are_no_stronger(
         length: u32::MAX,
     };
     let before = resident_kib(&cluster.process(data.node.as_str()));
-    let held = hostile.leave_answers(data, &DataRequest::ReadBatch(vec![read; 8]).into(), 2, 400).await;
+    let held = hostile
+        .leave_answers(data, &DataRequest::ReadBatch(vec![read; 8]).into(), 2, 400)
+        .await;
     work("unread batches", 2).await;
     let after = resident_kib(&cluster.process(data.node.as_str()));
-    assert!(after < before + GROWTH, "the data node grew from {before} to {after} KiB");
+    assert!(
+        after < before + GROWTH,
+        "the data node grew from {before} to {after} KiB"
+    );
     drop(held);
 
     let names = vec![("b".parse().unwrap(), "n".parse().unwrap()); MAX_METADATA_ITEMS];
-    let _held = hostile.flood(std::slice::from_ref(leader), &MetadataRequest::Resolve(names).into(), 16);
+    let _held = hostile.flood(
+        std::slice::from_ref(leader),
+        &MetadataRequest::Resolve(names).into(),
+        16,
+    );
     work("a flood of batches", 3).await;
 }
 
@@ -176,14 +235,26 @@ fn data_target(node: &wmall_proto::topology::NodeInfo) -> Target {
 }
 
 /// Falsely reporting good shards as bad gets a response, but creates no repair ticket and no event.
-fn lies_about_good_shards_change_nothing(cluster: &Cluster, runtime: &Runtime, config: &ClientConfig) {
+fn lies_about_good_shards_change_nothing(
+    cluster: &Cluster,
+    runtime: &Runtime,
+    config: &ClientConfig,
+) {
     let byzantine = Hostile::new(Identity::load(&user(cluster, "liar", &[]).identity_dir).unwrap());
     runtime.block_on(async {
         let store = Client::connect(config).await.unwrap();
-        let mut honest = Honest { store: store.clone(), pool: "rs", puts: 500 };
+        let mut honest = Honest {
+            store: store.clone(),
+            pool: "rs",
+            puts: 500,
+        };
         let content = bytes(77, 200_000);
         let pool = Some("rs".parse().unwrap());
-        let options = PutOptions { pool, ack: Ack::All, ..PutOptions::default() };
+        let options = PutOptions {
+            pool,
+            ack: Ack::All,
+            ..PutOptions::default()
+        };
         let put = store.put(&mut content.as_slice(), &options).await.unwrap();
         let (manifest, pool) = store.manifest(&Source::File(put.id)).await.unwrap();
         let topology = store.topology();
@@ -200,5 +271,7 @@ fn lies_about_good_shards_change_nothing(cluster: &Cluster, runtime: &Runtime, c
     });
     assert!(!cluster.run(&["events"]).contains("pieces_bad"));
     // Slots that missed a write during the attacks are repaired soon afterwards.
-    cluster.wait_status("nothing is missing", Duration::from_secs(60), |s| s["tickets"] == 0);
+    cluster.wait_status("nothing is missing", Duration::from_secs(60), |s| {
+        s["tickets"] == 0
+    });
 }

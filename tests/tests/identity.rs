@@ -15,7 +15,10 @@ struct Node(Child);
 impl Node {
     fn run(config: &str, role: &str) -> Self {
         let mut command = Command::new(binary());
-        command.args(["--config", config, role, "run"]).stdout(Stdio::null()).stderr(Stdio::null());
+        command
+            .args(["--config", config, role, "run"])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
         Self(command.spawn().unwrap())
     }
 }
@@ -37,13 +40,25 @@ fn as_user(config: &str, args: &[&str]) -> std::process::Output {
 }
 
 fn refused(config: &str, args: &[&str]) {
-    wmall_fails(&[&["--config", config, "-q", "--timeout", "10s"], args].concat()).expect(77, "denied");
+    wmall_fails(&[&["--config", config, "-q", "--timeout", "10s"], args].concat())
+        .expect(77, "denied");
 }
 
 fn join_data_node(cluster: &Cluster, token: &str, name: &str) -> Result<String, String> {
     let dir = cluster.path(name);
     let port = wmall_runtime::ports::free().unwrap().to_string();
-    let args = ["data-node", "init", "--join", token, "--dir", &dir, "--name", name, "--listen", &port];
+    let args = [
+        "data-node",
+        "init",
+        "--join",
+        token,
+        "--dir",
+        &dir,
+        "--name",
+        name,
+        "--listen",
+        &port,
+    ];
     let output = wmall(&[&args[..], &["--zone", "zone-9", "--disk-bytes", "1G"]].concat());
     match output.status.success() {
         true => Ok(format!("{dir}/data-node.toml")),
@@ -60,28 +75,52 @@ fn a_token_lets_one_node_in_once() {
     let up = |name: &'static str| {
         move |status: &serde_json::Value| {
             let nodes = status["nodes"].as_array().unwrap();
-            nodes.iter().any(|n| n["name"] == name && n["state"] == "up" && !n["silent_ms"].is_null())
+            nodes
+                .iter()
+                .any(|n| n["name"] == name && n["state"] == "up" && !n["silent_ms"].is_null())
         }
     };
-    cluster.wait_status("the new node is heard of", Duration::from_secs(20), up("data-4"));
+    cluster.wait_status(
+        "the new node is heard of",
+        Duration::from_secs(20),
+        up("data-4"),
+    );
     // Rejected: reuse by another node, a name that is taken, and a name that the token was not issued for.
     let again = join_data_node(&cluster, &good, "data-5").unwrap_err();
-    assert!(again.contains("error[bad_token]") && again.contains("already used by data-4"), "{again}");
-    let taken = join_data_node(&cluster, &token(&cluster, &["--role", "data"]), "data-1").unwrap_err();
+    assert!(
+        again.contains("error[bad_token]") && again.contains("already used by data-4"),
+        "{again}"
+    );
+    let taken =
+        join_data_node(&cluster, &token(&cluster, &["--role", "data"]), "data-1").unwrap_err();
     assert!(taken.contains("error[already_exists]"), "{taken}");
     let bound = token(&cluster, &["--role", "data", "--name", "data-7"]);
     let other = join_data_node(&cluster, &bound, "data-8").unwrap_err();
-    assert!(other.contains("error[usage]") && other.contains("data-7"), "{other}");
+    assert!(
+        other.contains("error[usage]") && other.contains("data-7"),
+        "{other}"
+    );
     // Rejected: a deleted token and an expired one.
     let void = token(&cluster, &["--role", "data", "--name", "data-9"]);
     let listed = cluster.json(&["node", "token", "ls"]);
-    let id = listed.as_array().unwrap().iter().find(|t| t["name"] == "data-9").unwrap()["id"].clone();
+    let id = listed
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|t| t["name"] == "data-9")
+        .unwrap()["id"]
+        .clone();
     cluster.run(&["node", "token", "rm", id.as_str().unwrap()]);
     let gone = join_data_node(&cluster, &void, "data-9").unwrap_err();
     assert!(gone.contains("error[bad_token]"), "{gone}");
-    let short = token(&cluster, &["--role", "data", "--name", "data-10", "--ttl", "1s"]);
+    let short = token(
+        &cluster,
+        &["--role", "data", "--name", "data-10", "--ttl", "1s"],
+    );
     let made = Instant::now();
-    wait_until("the token expires", Duration::from_secs(5), || made.elapsed() > Duration::from_secs(1));
+    wait_until("the token expires", Duration::from_secs(5), || {
+        made.elapsed() > Duration::from_secs(1)
+    });
     let late = join_data_node(&cluster, &short, "data-10").unwrap_err();
     assert!(late.contains("error[bad_token]"), "{late}");
     // An interrupted join can be retried with the same key. Here it stopped before the certificate was
@@ -91,17 +130,46 @@ fn a_token_lets_one_node_in_once() {
     std::fs::remove_file(cluster.path("data-11/identity/cert.pem")).unwrap();
     join_data_node(&cluster, &half, "data-11").unwrap();
     // A truncated token is a usage error.
-    let damaged =
-        wmall_fails(&["user", "init", "--join", &half[..half.len() - 3], "--dir", &cluster.path("x")]);
+    let damaged = wmall_fails(&[
+        "user",
+        "init",
+        "--join",
+        &half[..half.len() - 3],
+        "--dir",
+        &cluster.path("x"),
+    ]);
     assert_eq!(damaged.exit, 2, "{}", damaged.stderr);
     // A metadata node can join too, and receives the key for issuing certificates.
     let meta = token(&cluster, &["--role", "metadata"]);
-    let (dir, listen) = (cluster.path("metadata-4"), wmall_runtime::ports::free().unwrap().to_string());
-    let args = ["metadata-node", "init", "--join", &meta, "--dir", &dir, "--name", "metadata-4"];
+    let (dir, listen) = (
+        cluster.path("metadata-4"),
+        wmall_runtime::ports::free().unwrap().to_string(),
+    );
+    let args = [
+        "metadata-node",
+        "init",
+        "--join",
+        &meta,
+        "--dir",
+        &dir,
+        "--name",
+        "metadata-4",
+    ];
     let joined = wmall(&[&args[..], &["--listen", &listen, "--id", "4"]].concat());
-    assert!(joined.status.success(), "{}", String::from_utf8_lossy(&joined.stderr));
+    assert!(
+        joined.status.success(),
+        "{}",
+        String::from_utf8_lossy(&joined.stderr)
+    );
     let member = Node::run(&format!("{dir}/metadata-node.toml"), "metadata-node");
-    cluster.run(&["meta", "member", "add", &format!("metadata-4={listen}"), "--id", "4"]);
+    cluster.run(&[
+        "meta",
+        "member",
+        "add",
+        &format!("metadata-4={listen}"),
+        "--id",
+        "4",
+    ]);
     let members = cluster.json(&["meta", "member", "ls"]);
     assert_eq!(members.as_array().unwrap().len(), 4);
     cluster.run(&["meta", "member", "rm", "4"]);
@@ -118,17 +186,29 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     let alice = cluster.user("client", "alice", &["logs:write", "points:read"]);
     let bob = cluster.user("validator", "bob", &[]);
     assert!(as_user(&alice, &["put", &file, "logs/a"]).status.success());
-    assert!(as_user(&alice, &["get", "logs/a", "-O", &cluster.path("out")]).status.success());
+    assert!(
+        as_user(&alice, &["get", "logs/a", "-O", &cluster.path("out")])
+            .status
+            .success()
+    );
     assert!(std::fs::read(cluster.path("out")).unwrap() == content);
     refused(&alice, &["put", &file, "points/a"]);
     refused(&alice, &["put", &file]);
     refused(&alice, &["bucket", "set", "logs", "--max-objects", "1"]);
     refused(&alice, &["bucket", "ls"]);
     refused(&alice, &["rm", "logs/a", "--purge"]);
-    refused(&alice, &["node", "token", "create", "--role", "admin", "--name", "eve"]);
+    refused(
+        &alice,
+        &[
+            "node", "token", "create", "--role", "admin", "--name", "eve",
+        ],
+    );
     refused(&alice, &["user", "set", "alice", "*:admin"]);
     refused(&alice, &["audit"]);
-    refused(&alice, &["meta", "snapshot", "save", &cluster.path("stolen")]);
+    refused(
+        &alice,
+        &["meta", "snapshot", "save", &cluster.path("stolen")],
+    );
     cluster.run(&["put", &file, "points/a"]);
     assert!(as_user(&alice, &["ls", "points"]).status.success());
     refused(&alice, &["rm", "points/a"]);
@@ -140,7 +220,11 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     refused(&alice, &["put", &file, "logs/b"]);
     cluster.run(&["user", "set", "alice", "*:admin"]);
     assert!(as_user(&alice, &["bucket", "ls"]).status.success());
-    assert!(as_user(&alice, &["bucket", "create", "hers"]).status.success());
+    assert!(
+        as_user(&alice, &["bucket", "create", "hers"])
+            .status
+            .success()
+    );
     // A revoked user is rejected by every member, and can be readmitted only with a new token.
     cluster.run(&["node", "revoke", "alice", "--role", "client"]);
     refused(&alice, &["ls", "logs"]);
@@ -149,20 +233,27 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     assert!(as_user(&alice, &["ls", "logs"]).status.success());
     refused(&alice, &["bucket", "ls"]);
     // The audit log records all of this, including rejections, with consecutive line numbers.
-    cluster.fails(&["bucket", "rm", "points"]).expect(1, "not_empty");
+    cluster
+        .fails(&["bucket", "rm", "points"])
+        .expect(1, "not_empty");
     let log = cluster.json(&["audit"]);
     let log = log.as_array().unwrap();
     for (number, line) in log.iter().enumerate() {
         assert_eq!(line["number"], number as u64 + 1);
     }
     let find = |act: &str| {
-        log.iter().find(|l| l["act"].as_str().unwrap().starts_with(act)).unwrap_or_else(|| panic!("{act}"))
+        log.iter()
+            .find(|l| l["act"].as_str().unwrap().starts_with(act))
+            .unwrap_or_else(|| panic!("{act}"))
     };
     assert_eq!(find("join as client alice")["by"], serde_json::Value::Null);
     assert_eq!(find("node revoke client alice")["by"]["name"], "admin");
     assert_eq!(find("bucket create hers")["by"]["name"], "alice");
     assert_eq!(find("bucket rm points")["refused"], "not_empty");
-    assert_eq!(find("refused: commit, since this request requires the scope")["by"]["name"], "alice");
+    assert_eq!(
+        find("refused: commit, since this request requires the scope")["by"]["name"],
+        "alice"
+    );
     let tail = cluster.json(&["audit", "--first", "3", "--limit", "2"]);
     assert_eq!(tail.as_array().unwrap().len(), 2);
     assert_eq!(tail[0]["number"], 3);
@@ -176,7 +267,9 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     cluster.run(&["node", "revoke", "data-2"]);
     cluster.wait_status("it is silent", Duration::from_secs(20), |status| {
         let nodes = status["nodes"].as_array().unwrap();
-        nodes.iter().any(|n| n["name"] == "data-2" && n["state"] != "up")
+        nodes
+            .iter()
+            .any(|n| n["name"] == "data-2" && n["state"] != "up")
     });
     // Its process is still running, but no peer accepts it. Reads and writes continue without it.
     cluster.assert_content(&cid, &bytes(2, 9 << 20));
@@ -191,39 +284,67 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     let back = token(&cluster, &["--role", "data", "--name", "data-2"]);
     let (dir, node) = (cluster.path("fresh"), cluster.folder().join("nodes/data-2"));
     let port = wmall_runtime::ports::free().unwrap().to_string();
-    let args = ["data-node", "init", "--join", &back, "--dir", &dir, "--listen", &port, "--zone", "z"];
+    let args = [
+        "data-node",
+        "init",
+        "--join",
+        &back,
+        "--dir",
+        &dir,
+        "--listen",
+        &port,
+        "--zone",
+        "z",
+    ];
     assert!(wmall(&args).status.success());
     for file in ["ca.pem", "cert.pem", "key.pem"] {
-        std::fs::copy(format!("{dir}/identity/{file}"), node.join("identity").join(file)).unwrap();
+        std::fs::copy(
+            format!("{dir}/identity/{file}"),
+            node.join("identity").join(file),
+        )
+        .unwrap();
     }
     cluster.devnet("start", "data-2", &[]);
-    cluster.wait_status("it is back, and all is stable", Duration::from_secs(30), |status| {
-        let nodes = status["nodes"].as_array().unwrap();
-        let chunks = &status["chunks"];
-        nodes.iter().all(|n| n["state"] == "up")
-            && chunks["warning"] == 0
-            && chunks["danger"] == 0
-            && chunks["unavailable"] == 0
-    });
+    cluster.wait_status(
+        "it is back, and all is stable",
+        Duration::from_secs(30),
+        |status| {
+            let nodes = status["nodes"].as_array().unwrap();
+            let chunks = &status["chunks"];
+            nodes.iter().all(|n| n["state"] == "up")
+                && chunks["warning"] == 0
+                && chunks["danger"] == 0
+                && chunks["unavailable"] == 0
+        },
+    );
 }
 
 /// Puts and gets with one long-lived client until `stop` is set. Every call must succeed. Returns the number
 /// of rounds.
 fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHandle<u64> {
     std::thread::spawn(move || {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let config = ClientConfig::load(std::path::Path::new(&config)).unwrap();
             let store = Client::connect(&config).await.unwrap();
             let mut calls = 0;
             while !stop.load(Ordering::Relaxed) {
                 let content = bytes(1_000_000 + calls, 5_000);
-                let put = store.put(&mut content.as_slice(), &PutOptions::default()).await;
+                let put = store
+                    .put(&mut content.as_slice(), &PutOptions::default())
+                    .await;
                 let summary = put.unwrap_or_else(|e| panic!("call {calls}: {e}"));
                 let mut download = store.get(&Source::File(summary.id), None).await.unwrap();
                 let mut back = Vec::new();
-                while let Some(part) = download.next().await.unwrap_or_else(|e| panic!("call {calls}: {e}")) {
+                while let Some(part) = download
+                    .next()
+                    .await
+                    .unwrap_or_else(|e| panic!("call {calls}: {e}"))
+                {
                     back.extend_from_slice(&part);
                 }
                 assert!(back == content);
@@ -244,20 +365,43 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let nodes = cluster.nodes();
     for node in &nodes {
         let role = node.split('-').next().unwrap();
-        let identity = cluster.folder().join("nodes").join(node).join("identity").display().to_string();
+        let identity = cluster
+            .folder()
+            .join("nodes")
+            .join(node)
+            .join("identity")
+            .display()
+            .to_string();
         let net = cluster.folder().display().to_string();
-        let issue = ["cluster", "issue", "--dir", &net, "--role", role, "--name", node, "--out", &identity];
-        assert!(wmall(&[&issue[..], &["--lifetime", "36s"]].concat()).status.success());
+        let issue = [
+            "cluster", "issue", "--dir", &net, "--role", role, "--name", node, "--out", &identity,
+        ];
+        assert!(
+            wmall(&[&issue[..], &["--lifetime", "36s"]].concat())
+                .status
+                .success()
+        );
         cluster.devnet("stop", node, &[]);
         cluster.devnet("start", node, &[]);
     }
     cluster.wait_status("all are up", Duration::from_secs(30), |status| {
-        status["nodes"].as_array().unwrap().iter().all(|n| n["state"] == "up" && !n["silent_ms"].is_null())
+        status["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|n| n["state"] == "up" && !n["silent_ms"].is_null())
     });
     // Create the user after the restarts, which can outlast her first certificate.
     let carol = cluster.user("client", "carol", &["*:write"]);
     let certificate = |node: &str| {
-        std::fs::read(cluster.folder().join("nodes").join(node).join("identity/cert.pem")).unwrap()
+        std::fs::read(
+            cluster
+                .folder()
+                .join("nodes")
+                .join(node)
+                .join("identity/cert.pem"),
+        )
+        .unwrap()
     };
     let first: Vec<Vec<u8>> = nodes.iter().map(|n| certificate(n)).collect();
     let mut seen: Vec<std::collections::BTreeSet<Vec<u8>>> = vec![Default::default(); nodes.len()];
@@ -275,10 +419,18 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
             seen.iter().map(|s| s.len()).collect::<Vec<_>>()
         );
         let put = as_user(&carol, &["put", &file, "--ack", "all"]);
-        assert!(put.status.success(), "round {rounds}: {}", String::from_utf8_lossy(&put.stderr));
+        assert!(
+            put.status.success(),
+            "round {rounds}: {}",
+            String::from_utf8_lossy(&put.stderr)
+        );
         let cid = String::from_utf8(put.stdout).unwrap();
         let got = as_user(&carol, &["get", cid.trim(), "-O", &cluster.path("out")]);
-        assert!(got.status.success(), "round {rounds}: {}", String::from_utf8_lossy(&got.stderr));
+        assert!(
+            got.status.success(),
+            "round {rounds}: {}",
+            String::from_utf8_lossy(&got.stderr)
+        );
         for ((node, seen), first) in nodes.iter().zip(&mut seen).zip(&first) {
             let now = certificate(node);
             if now != *first {
@@ -287,7 +439,10 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
         }
         rounds += 1;
     }
-    assert!(begun.elapsed() > Duration::from_secs(12), "no certificate has ended yet");
+    assert!(
+        begun.elapsed() > Duration::from_secs(12),
+        "no certificate has ended yet"
+    );
     stop.store(true, Ordering::Relaxed);
     let calls = connected.join().unwrap();
     assert!(calls > 100, "{calls}");
@@ -296,12 +451,20 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let net = cluster.folder().display().to_string();
     let out = cluster.path("carol/identity");
     let issue = |lifetime: &str| {
-        let args = ["cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out", &out];
-        assert!(wmall(&[&args[..], &["--lifetime", lifetime]].concat()).status.success());
+        let args = [
+            "cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out", &out,
+        ];
+        assert!(
+            wmall(&[&args[..], &["--lifetime", lifetime]].concat())
+                .status
+                .success()
+        );
     };
     issue("1s");
     let made = Instant::now();
-    wait_until("the certificate ends", Duration::from_secs(5), || made.elapsed() > Duration::from_secs(2));
+    wait_until("the certificate ends", Duration::from_secs(5), || {
+        made.elapsed() > Duration::from_secs(2)
+    });
     refused(&carol, &["ls", "b"]);
     // Joining with a new token, in the same directory, also restores access.
     assert_eq!(cluster.user("client", "carol", &["*:write"]), carol);

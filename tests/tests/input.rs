@@ -14,7 +14,16 @@ fn stderr(output: Output) -> String {
 }
 
 fn small_cluster() -> Cluster {
-    Cluster::up_with(&["--metadata", "1", "--data", "1", "--scheme", "1x", "--pgs", "16"])
+    Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        "1",
+        "--scheme",
+        "1x",
+        "--pgs",
+        "16",
+    ])
 }
 
 #[test]
@@ -23,11 +32,22 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
     let config = cluster.config();
     let says = |args: &[&str]| stderr(wmall(&[&["--config", &config], args].concat()));
     assert!(
-        says(&["bucket", "create", "b", "--max-bytes", "1.5 gb", "--undelete", "14D"])
-            .contains("created bucket b")
+        says(&[
+            "bucket",
+            "create",
+            "b",
+            "--max-bytes",
+            "1.5 gb",
+            "--undelete",
+            "14D"
+        ])
+        .contains("created bucket b")
     );
     let rules = &cluster.json(&["bucket", "ls"])[0]["rules"];
-    assert_eq!([&rules["max_bytes"], &rules["undelete_ms"]], [1_500_000_000u64, 14 * 86_400_000]);
+    assert_eq!(
+        [&rules["max_bytes"], &rules["undelete_ms"]],
+        [1_500_000_000u64, 14 * 86_400_000]
+    );
 
     for name in ["one", "two"] {
         assert!(
@@ -38,16 +58,34 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
     cluster.run(&["get", "b/main/one", "-O", &cluster.path("new/")]);
     cluster.run(&["get", "b/main/two", "-O", &cluster.path("new")]);
     for name in ["one", "two"] {
-        assert_eq!(fs::read_to_string(cluster.path(&format!("new/{name}"))).unwrap(), name);
+        assert_eq!(
+            fs::read_to_string(cluster.path(&format!("new/{name}"))).unwrap(),
+            name
+        );
     }
     cluster.fails(&["put", "-", "b/main/"]).expect(2, "usage");
 
     let warned = says(&["bucket", "set", "b", "--retain", "10M"]);
-    assert!(["10min", "10months", "locked until 20"].iter().all(|part| warned.contains(part)), "{warned}");
+    assert!(
+        ["10min", "10months", "locked until 20"]
+            .iter()
+            .all(|part| warned.contains(part)),
+        "{warned}"
+    );
 
     // A request ID is shown only if the request reached a node, which could have logged it.
-    assert!(cluster.fails(&["get", "b/none", "-O", "-"]).stderr.contains("request:"));
-    assert!(!cluster.fails(&["put", "/no/such/file", "b/x"]).stderr.contains("request:"));
+    assert!(
+        cluster
+            .fails(&["get", "b/none", "-O", "-"])
+            .stderr
+            .contains("request:")
+    );
+    assert!(
+        !cluster
+            .fails(&["put", "/no/such/file", "b/x"])
+            .stderr
+            .contains("request:")
+    );
 }
 
 #[test]
@@ -61,21 +99,40 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
         ("data-1", "zone =", "identity_dir = \"missing\"\nzone ="),
         ("data-1", "zone =", "log.filter = \"a=b=c\"\nzone ="),
         ("metadata-1", "id = 1", "id = 2"),
-        ("metadata-1", "join_listen =", "identity_dir = \"../data-1/identity\"\njoin_listen ="),
+        (
+            "metadata-1",
+            "join_listen =",
+            "identity_dir = \"../data-1/identity\"\njoin_listen =",
+        ),
     ];
     for (node, good, bad) in cases {
         let (path, role) = (cluster.node_config(node), wmall_tests::role_of(node));
         let text = fs::read_to_string(&path).unwrap();
-        stderr(wmall(&["--config", &path.display().to_string(), role, "check-config"]));
+        stderr(wmall(&[
+            "--config",
+            &path.display().to_string(),
+            role,
+            "check-config",
+        ]));
         assert!(text.contains(good), "{text}");
         let edited = path.with_file_name("edited.toml").display().to_string();
         fs::write(&edited, text.replace(good, bad)).unwrap();
         wmall_fails(&["--config", &edited, role, "check-config"]).expect(78, "bad_config");
     }
     let path = cluster.node_config("data-1");
-    fs::write(&path, format!("scrub_pass = \"soon\"\n{}", fs::read_to_string(&path).unwrap())).unwrap();
+    fs::write(
+        &path,
+        format!(
+            "scrub_pass = \"soon\"\n{}",
+            fs::read_to_string(&path).unwrap()
+        ),
+    )
+    .unwrap();
     let shown = wmall_fails(&["--config", &path.display().to_string(), "config", "show"]).stderr;
-    assert!(shown.contains("soon") && !shown.contains("unknown field"), "{shown}");
+    assert!(
+        shown.contains("soon") && !shown.contains("unknown field"),
+        "{shown}"
+    );
 }
 
 #[test]
@@ -83,7 +140,12 @@ fn the_opentelemetry_variables_are_honoured() {
     let (cluster, collector) = (small_cluster(), Collector::start());
     let put = |variables: &[(&str, &str)]| {
         let mut command = Command::new(binary());
-        command.args(["--config", &cluster.config(), "put", &cluster.write("file", b"bytes")]);
+        command.args([
+            "--config",
+            &cluster.config(),
+            "put",
+            &cluster.write("file", b"bytes"),
+        ]);
         stderr(
             command
                 .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address())
@@ -94,10 +156,19 @@ fn the_opentelemetry_variables_are_honoured() {
     };
     put(&[("OTEL_TRACES_EXPORTER", "none")]);
     let https = collector.address().replace("http:", "https:");
-    assert!(put(&[("OTEL_EXPORTER_OTLP_ENDPOINT", &https)]).contains("cannot be sent over https://"));
+    assert!(
+        put(&[("OTEL_EXPORTER_OTLP_ENDPOINT", &https)]).contains("cannot be sent over https://")
+    );
     assert!(collector.spans().is_empty());
     put(&[("OTEL_SERVICE_NAME", "loader")]);
-    assert_eq!(collector.spans().first().map(|span| span.service.clone()).as_deref(), Some("loader"));
+    assert_eq!(
+        collector
+            .spans()
+            .first()
+            .map(|span| span.service.clone())
+            .as_deref(),
+        Some("loader")
+    );
 }
 
 fn chain_cluster() -> Cluster {
@@ -118,35 +189,84 @@ fn chain_cluster() -> Cluster {
 #[test]
 fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
     let cluster = chain_cluster();
-    let operator = cluster.folder().join("accounts/operator.key").display().to_string();
+    let operator = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
     let key = cluster.path("payer.key");
-    let payer = format!("0x{}", cluster.json(&["chain", "key", "new", &key])["account"].as_str().unwrap());
-    fs::write(&key, format!("\u{feff}{} \r\n", fs::read_to_string(&key).unwrap())).unwrap();
-    cluster.run(&["--timeout", "120s", "chain", "transfer", "--key", &operator, &payer, "5"]);
+    let payer = format!(
+        "0x{}",
+        cluster.json(&["chain", "key", "new", &key])["account"]
+            .as_str()
+            .unwrap()
+    );
+    fs::write(
+        &key,
+        format!("\u{feff}{} \r\n", fs::read_to_string(&key).unwrap()),
+    )
+    .unwrap();
+    cluster.run(&[
+        "--timeout",
+        "120s",
+        "chain",
+        "transfer",
+        "--key",
+        &operator,
+        &payer,
+        "5",
+    ]);
 
     let config = fs::read_to_string(cluster.config()).unwrap();
-    let chain_only = cluster.folder().join("chain-only.toml").display().to_string();
+    let chain_only = cluster
+        .folder()
+        .join("chain-only.toml")
+        .display()
+        .to_string();
     fs::write(&chain_only, &config[config.find("[chain]").unwrap()..]).unwrap();
-    let fails =
-        |args: &[&str]| wmall_fails(&[&["--config", &chain_only, "--timeout", "120s"], args].concat());
-    assert!(fails(&["ls", "b"]).expect(78, "bad_config").stderr.contains("metadata"));
+    let fails = |args: &[&str]| {
+        wmall_fails(&[&["--config", &chain_only, "--timeout", "120s"], args].concat())
+    };
+    assert!(
+        fails(&["ls", "b"])
+            .expect(78, "bad_config")
+            .stderr
+            .contains("metadata")
+    );
 
     let payee = "1".repeat(64);
     let transfer = ["chain", "transfer", "--key", &key, &payee, "7"];
     let simulated = fails(&transfer);
     assert!(
-        simulated.expect(1, "no_effect").stderr.contains("0.07 POINTS, but the balance is 0.05"),
+        simulated
+            .expect(1, "no_effect")
+            .stderr
+            .contains("0.07 POINTS, but the balance is 0.05"),
         "{simulated:?}"
     );
     let large = cluster.write("large", &bytes(1, 70_000));
     assert!(
-        fails(&["chain", "record", "--key", &key, "--topic", "t", &large]).stderr.contains("65536 bytes")
+        fails(&["chain", "record", "--key", &key, "--topic", "t", &large])
+            .stderr
+            .contains("65536 bytes")
     );
-    let history = || cluster.json(&["chain", "history", &payer]).as_array().unwrap().len();
+    let history = || {
+        cluster
+            .json(&["chain", "history", &payer])
+            .as_array()
+            .unwrap()
+            .len()
+    };
     assert_eq!(history(), 1, "only the first transfer is in a block");
 
     let executed = fails(&[&transfer[..], &["--skip-simulation"]].concat());
-    assert!(executed.expect(1, "no_effect").stderr.contains("failed: insufficient balance"), "{executed:?}");
+    assert!(
+        executed
+            .expect(1, "no_effect")
+            .stderr
+            .contains("failed: insufficient balance"),
+        "{executed:?}"
+    );
 
     let junk = cluster.write("junk", &[0xfa; 300]);
     for args in [
@@ -155,19 +275,30 @@ fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
         &["chain", "key", "show", &junk],
     ] {
         let message = fails(args).stderr;
-        assert!(!message.contains(" { ") && !message.contains("Unexpected"), "{message}");
+        assert!(
+            !message.contains(" { ") && !message.contains("Unexpected"),
+            "{message}"
+        );
     }
 }
 
 #[test]
 fn council_drafts_are_checked_explained_and_independent() {
     let cluster = chain_cluster();
-    let member = cluster.folder().join("accounts/operator.key").display().to_string();
-    let [first, second, outsider] = ["first", "second", "outsider.key"].map(|name| cluster.path(name));
+    let member = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
+    let [first, second, outsider] =
+        ["first", "second", "outsider.key"].map(|name| cluster.path(name));
     let seats = cluster.json(&["chain", "seats"]);
     let leaving = seats["seats"][0]["key"].as_str().unwrap();
     let council = |args: &[&str]| cluster.json(&[&["chain", "council"], args].concat());
-    for invalid in [["parameters", "--set", "max_batches=0"], ["seats", "--remove", leaving]] {
+    for invalid in [
+        ["parameters", "--set", "max_batches=0"],
+        ["seats", "--remove", leaving],
+    ] {
         cluster
             .fails(&[&["chain", "council"], &invalid[..], &["--out", &first]].concat())
             .expect(1, "invalid_draft");
@@ -176,23 +307,66 @@ fn council_drafts_are_checked_explained_and_independent() {
 
     let joining = cluster.json(&["chain", "key", "new", &outsider])["key"].clone();
     let ready = cluster.path("ready");
-    cluster.run(&["chain", "ready", "--key", &outsider, "--address", "127.0.0.1:1", "--out", &ready]);
-    let swap =
-        council(&["seats", "--add", &ready, "--remove", leaving, "--force", "--out", &cluster.path("swap")]);
-    assert_eq!((&swap["added"][0], swap["removed"][0].as_str()), (&joining, Some(leaving)));
+    cluster.run(&[
+        "chain",
+        "ready",
+        "--key",
+        &outsider,
+        "--address",
+        "127.0.0.1:1",
+        "--out",
+        &ready,
+    ]);
+    let swap = council(&[
+        "seats",
+        "--add",
+        &ready,
+        "--remove",
+        leaving,
+        "--force",
+        "--out",
+        &cluster.path("swap"),
+    ]);
+    assert_eq!(
+        (&swap["added"][0], swap["removed"][0].as_str()),
+        (&joining, Some(leaving))
+    );
 
     cluster
-        .fails(&["chain", "council", "parameters", "--set", "max_batches=32", "--out", &outsider])
+        .fails(&[
+            "chain",
+            "council",
+            "parameters",
+            "--set",
+            "max_batches=32",
+            "--out",
+            &outsider,
+        ])
         .expect(2, "usage");
     council(&["parameters", "--set", "max_batches=32", "--out", &first]);
-    council(&["parameters", "--set", "archive_bound=2000", "--out", &second]);
-    cluster.fails(&["chain", "council", "sign", "--key", &outsider, &first]).expect(1, "not_on_council");
-    assert!(cluster.run(&["chain", "council", "show", &first]).contains("expires 20"));
+    council(&[
+        "parameters",
+        "--set",
+        "archive_bound=2000",
+        "--out",
+        &second,
+    ]);
+    cluster
+        .fails(&["chain", "council", "sign", "--key", &outsider, &first])
+        .expect(1, "not_on_council");
+    assert!(
+        cluster
+            .run(&["chain", "council", "show", &first])
+            .contains("expires 20")
+    );
     rejected_drafts_stay_unsigned(&cluster, &member, &first);
     for draft in [&second, &first] {
         let signed = council(&["sign", "--key", &member, draft]);
         assert_eq!(signed["signed_by"], signed["council"]);
-        assert_eq!(cluster.json(&["--timeout", "120s", "chain", "submit", draft])["code"], 0);
+        assert_eq!(
+            cluster.json(&["--timeout", "120s", "chain", "submit", draft])["code"],
+            0
+        );
     }
     crate::chain::assets::decide(&cluster, &["seats"]);
     cluster.wait_answer(
@@ -205,23 +379,51 @@ fn council_drafts_are_checked_explained_and_independent() {
 
 fn rejected_drafts_stay_unsigned(cluster: &Cluster, member: &str, decision: &str) {
     use wmall_ledger::{Transaction, Unsigned, decode, encode};
-    let account = wmall_chain_api::KeyFile::load(member.as_ref()).unwrap().account();
-    let valid = decode::<Transaction>(&std::fs::read(decision).unwrap()).unwrap().unsigned;
-    let charging = Unsigned { fee_payer: Some(account), ..valid.clone() };
+    let account = wmall_chain_api::KeyFile::load(member.as_ref())
+        .unwrap()
+        .account();
+    let valid = decode::<Transaction>(&std::fs::read(decision).unwrap())
+        .unwrap()
+        .unsigned;
+    let charging = Unsigned {
+        fee_payer: Some(account),
+        ..valid.clone()
+    };
     let mut unknown = valid.clone();
     unknown.body.payload = vec![0xff; 8];
-    let save =
-        |unsigned| cluster.write("altered", &encode(&Transaction { unsigned, signatures: Vec::new() }));
+    let save = |unsigned| {
+        cluster.write(
+            "altered",
+            &encode(&Transaction {
+                unsigned,
+                signatures: Vec::new(),
+            }),
+        )
+    };
     for (command, unsigned) in [
-        ("council", Unsigned { sender: account, ..valid.clone() }),
+        (
+            "council",
+            Unsigned {
+                sender: account,
+                ..valid.clone()
+            },
+        ),
         ("council", charging.clone()),
         ("council", unknown.clone()),
         ("draft", unknown),
-        ("draft", Unsigned { valid_until_ms: 1, ..valid }),
+        (
+            "draft",
+            Unsigned {
+                valid_until_ms: 1,
+                ..valid
+            },
+        ),
     ] {
         let file = save(unsigned);
         let before = std::fs::read(&file).unwrap();
-        cluster.fails(&["chain", command, "sign", "--key", member, &file]).expect(2, "usage");
+        cluster
+            .fails(&["chain", command, "sign", "--key", member, &file])
+            .expect(2, "usage");
         assert_eq!(std::fs::read(&file).unwrap(), before);
     }
     assert!(

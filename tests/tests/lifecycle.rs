@@ -13,8 +13,9 @@ pub(crate) fn words(line: &str) -> Vec<&str> {
 }
 
 fn up(options: &str) -> Cluster {
-    let cluster =
-        Cluster::up_with(&words(&format!("--data 3 --condemned-grace 1s --upload-grace 15s {options}")));
+    let cluster = Cluster::up_with(&words(&format!(
+        "--data 3 --condemned-grace 1s --upload-grace 15s {options}"
+    )));
     cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 8"));
     cluster
 }
@@ -41,10 +42,14 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     run("bucket create old --retain forever");
     run("bucket create secret --sealed");
     let large = bytes(1, 5 << 20);
-    cluster.put(&cluster.write("in", &large), &["old/large", "--chunk-size", "64K"]);
+    cluster.put(
+        &cluster.write("in", &large),
+        &["old/large", "--chunk-size", "64K"],
+    );
     cluster.put(&cluster.write("in", b"hidden"), &["secret/x"]);
     s3.put("/old/empty", b"").is(200);
-    s3.send("PUT /old/page", &[("x-amz-meta-tea", "green")], b"page").is(200);
+    s3.send("PUT /old/page", &[("x-amz-meta-tea", "green")], b"page")
+        .is(200);
     let upload = s3.begin_multipart("/old/parts");
     let part = s3.put(&format!("{upload}&partNumber=1"), b"part").is(200);
     let listed = json("ls old");
@@ -53,18 +58,38 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     slow.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
 
     let plan = json("bucket move old --pool cold --prefix l --dry-run");
-    assert_eq!([&plan["objects"], &plan["needed_bytes"], &plan["released_bytes"]], [1, 15 << 19, 15 << 20]);
-    assert_eq!(json("bucket move old --pool cold --older-than 1h --dry-run")["objects"], 0);
+    assert_eq!(
+        [
+            &plan["objects"],
+            &plan["needed_bytes"],
+            &plan["released_bytes"]
+        ],
+        [1, 15 << 19, 15 << 20]
+    );
+    assert_eq!(
+        json("bucket move old --pool cold --older-than 1h --dry-run")["objects"],
+        0
+    );
     let writer = cluster.user("client", "writer", &["old:write"]);
     for denied in ["move old --pool cold", "lifecycle set old r --pool cold"] {
-        assert!(wmall_fails(&words(&format!("-c {writer} bucket {denied}"))).stderr.contains("requires"));
+        assert!(
+            wmall_fails(&words(&format!("-c {writer} bucket {denied}")))
+                .stderr
+                .contains("requires")
+        );
     }
     run("bucket move old --pool cold --rate 1K");
-    cluster.fails(&words("bucket move old --pool cold")).expect(1, "already_exists");
+    cluster
+        .fails(&words("bucket move old --pool cold"))
+        .expect(1, "already_exists");
     assert_eq!(json("job pause 1")["state"], "paused");
     run("bucket lifecycle set old waits --pool cold");
     std::thread::sleep(std::time::Duration::from_secs(3));
-    assert_eq!(json("file show old/large")["pool"], "3x", "a rule overtook the paused job");
+    assert_eq!(
+        json("file show old/large")["pool"],
+        "3x",
+        "a rule overtook the paused job"
+    );
     run("bucket lifecycle rm old waits");
     assert_eq!(json("job resume 1")["state"], "running");
     run("job cancel 1");
@@ -81,11 +106,18 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     wait_until_only_shards_are_left(&cluster);
     assert!(slow.wait_with_output().unwrap().stdout == large[1..]);
     wmall_tests::wait_until("the pool is empty", LONG, || {
-        cluster.spawn(&words("pool rm 3x")).wait().unwrap().success()
+        cluster
+            .spawn(&words("pool rm 3x"))
+            .wait()
+            .unwrap()
+            .success()
     });
-    for (name, content) in
-        [("old/large", &large[..]), ("old/empty", b""), ("old/parts", b"part"), ("secret/x", b"hidden")]
-    {
+    for (name, content) in [
+        ("old/large", &large[..]),
+        ("old/empty", b""),
+        ("old/parts", b"part"),
+        ("secret/x", b"hidden"),
+    ] {
         cluster.assert_content(name, content);
         run(&format!("verify {name} --deep"));
     }
@@ -103,44 +135,66 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
         ("b/large", bytes(1, 5 << 20)),
         ("b/small", bytes(2, 900)),
         // Its only chunk is also the first chunk of the large file.
-        ("b/start", bytes(1, 5 << 20)[..wmall_proto::chunk::DEFAULT_CHUNK_SIZE as usize].to_vec()),
+        (
+            "b/start",
+            bytes(1, 5 << 20)[..wmall_proto::chunk::DEFAULT_CHUNK_SIZE as usize].to_vec(),
+        ),
     ];
     for (name, content) in &files {
         cluster.put(&cluster.write("in", content), &[name, "--ack", "all"]);
     }
     let [backup, rebuilt] = ["backup.snap", "rebuilt.snap"].map(|name| cluster.path(name));
-    let removed =
-        [("b/undone", bytes(3, 900)), ("b/undone-large", bytes(4, 5 << 20))].map(|(name, content)| {
-            let cid = cluster.put(&cluster.write("in", &content), &[name, "--ack", "all"]);
-            run(&format!("rm {name}"));
-            (name, cid, content)
-        });
+    let removed = [
+        ("b/undone", bytes(3, 900)),
+        ("b/undone-large", bytes(4, 5 << 20)),
+    ]
+    .map(|(name, content)| {
+        let cid = cluster.put(&cluster.write("in", &content), &[name, "--ack", "all"]);
+        run(&format!("rm {name}"));
+        (name, cid, content)
+    });
     run(&format!("meta snapshot save {backup}"));
-    removed.iter().for_each(|(name, ..)| _ = run(&format!("undelete {name}")));
+    removed
+        .iter()
+        .for_each(|(name, ..)| _ = run(&format!("undelete {name}")));
     cluster.put(&cluster.write("in", b""), &["b/tmp/x"]);
     cluster.devnet("kill", "data-3", &[]);
     run("bucket lifecycle set b tidy --prefix tmp/ --older-than 1s --expire");
     run("bucket lifecycle set b cool --older-than 1s --pool cold");
-    cluster.wait_answer(&["health"], "a finding", LONG, |found| found.to_string().contains("MOVE_STALLED"));
+    cluster.wait_answer(&["health"], "a finding", LONG, |found| {
+        found.to_string().contains("MOVE_STALLED")
+    });
     assert_eq!(cluster.json(&words("file show b/small"))["pool"], "3x");
     cluster.devnet("start", "data-3", &[]);
     wait_until_only_shards_are_left(&cluster);
-    cluster.wait_answer(&["health"], "no finding", LONG, |found| !found.to_string().contains("MOVE_STALLED"));
+    cluster.wait_answer(&["health"], "no finding", LONG, |found| {
+        !found.to_string().contains("MOVE_STALLED")
+    });
     assert_eq!(cluster.json(&words("ls b --removed"))[0]["name"], "tmp/x");
 
     cluster.devnet("kill", "metadata-1", &[]);
-    run(&format!("meta rebuild {rebuilt} --backup {backup} --data data-1={}", cluster.address("data-1")));
+    run(&format!(
+        "meta rebuild {rebuilt} --backup {backup} --data data-1={}",
+        cluster.address("data-1")
+    ));
     let config = cluster.node_config("metadata-1");
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
     restore_member(config.to_str().unwrap(), &rebuilt, None);
     cluster.devnet("start", "metadata-1", &[]);
-    cluster.wait_status("the disks are scanned", LONG, wmall_tests::status::all_stable);
+    cluster.wait_status(
+        "the disks are scanned",
+        LONG,
+        wmall_tests::status::all_stable,
+    );
     for (name, content) in &files {
         cluster.assert_content(name, content);
     }
     let pinned = std::fs::read_to_string(cluster.path("rebuilt.files")).unwrap();
     for (name, cid, content) in &removed {
-        assert!(pinned.contains(&format!("{cid} cold")), "{name} would expire: {pinned}");
+        assert!(
+            pinned.contains(&format!("{cid} cold")),
+            "{name} would expire: {pinned}"
+        );
         run(&format!("undelete {name}"));
         cluster.assert_content(name, content);
     }

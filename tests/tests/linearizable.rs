@@ -38,7 +38,9 @@ fn content(value: u64) -> Vec<u8> {
 fn file_of(value: u64) -> FileId {
     let bytes = content(value);
     let chunk = wmall_proto::ChunkId::of(&bytes);
-    wmall_manifest::Manifest::new(bytes.len() as u64, 4 << 20, vec![chunk]).unwrap().id()
+    wmall_manifest::Manifest::new(bytes.len() as u64, 4 << 20, vec![chunk])
+        .unwrap()
+        .id()
 }
 
 struct Caller {
@@ -52,7 +54,10 @@ struct Caller {
 
 impl Caller {
     fn roll(&mut self, sides: u64) -> u64 {
-        self.rng = self.rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.rng = self
+            .rng
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.rng >> 33) % sides
     }
 
@@ -71,15 +76,25 @@ impl Caller {
     async fn perform(&self, bucket: &BucketName, name: &ObjectName, ask: Ask) -> Answer {
         let put = async |value, condition| {
             let object = Some((bucket.clone(), name.clone()));
-            let options = PutOptions { object, condition, ..PutOptions::default() };
-            self.store.put(&mut content(value).as_slice(), &options).await.map(|_| Answer::Done)
+            let options = PutOptions {
+                object,
+                condition,
+                ..PutOptions::default()
+            };
+            self.store
+                .put(&mut content(value).as_slice(), &options)
+                .await
+                .map(|_| Answer::Done)
         };
         let outcome = match ask {
             Ask::Put(value) => put(value, Condition::None).await,
             Ask::PutIfAbsent(value) => put(value, Condition::Absent).await,
             Ask::PutIfMatch(old, value) => put(value, Condition::Match(file_of(old))).await,
             Ask::Remove => {
-                let removed = self.store.remove(bucket.clone(), name.clone(), Condition::None, false).await;
+                let removed = self
+                    .store
+                    .remove(bucket.clone(), name.clone(), Condition::None, false)
+                    .await;
                 removed.map(|()| Answer::Done)
             }
             Ask::Get => self.get(bucket, name).await,
@@ -95,16 +110,31 @@ impl Caller {
         }
     }
 
-    async fn get(&self, bucket: &BucketName, name: &ObjectName) -> Result<Answer, wmall_client::ClientError> {
-        let mut download = self.store.get(&Source::Object(bucket.clone(), name.clone()), None).await?;
+    async fn get(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<Answer, wmall_client::ClientError> {
+        let mut download = self
+            .store
+            .get(&Source::Object(bucket.clone(), name.clone()), None)
+            .await?;
         let mut bytes = Vec::new();
         while let Some(part) = download.next().await? {
             bytes.extend_from_slice(&part);
         }
-        Ok(Answer::Value(Some(u64::from_le_bytes(bytes[..8].try_into().unwrap()))))
+        Ok(Answer::Value(Some(u64::from_le_bytes(
+            bytes[..8].try_into().unwrap(),
+        ))))
     }
 
-    async fn run(mut self, bucket: BucketName, round: u64, start: Instant, (log, pause): (Log, Arc<Pause>)) {
+    async fn run(
+        mut self,
+        bucket: BucketName,
+        round: u64,
+        start: Instant,
+        (log, pause): (Log, Arc<Pause>),
+    ) {
         let now = || start.elapsed().as_nanos() as u64;
         while start.elapsed() < RUN || pause.goes_on.load(Ordering::Relaxed) {
             if pause.no_cluster.load(Ordering::Relaxed) {
@@ -124,7 +154,15 @@ impl Caller {
                 }
                 _ => {}
             }
-            log.lock().unwrap().push((name, Operation { ask, answer, from, to }));
+            log.lock().unwrap().push((
+                name,
+                Operation {
+                    ask,
+                    answer,
+                    from,
+                    to,
+                },
+            ));
             if answer == Answer::Unknown {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -196,10 +234,9 @@ impl Subject {
             Self::Devnet(_) => {
                 [Killed, PutBack, Restored, Frozen, Killed, PutBack, Wiped][round as usize % 7]
             }
-            Self::Namespaces(_) => {
-                [Killed, members, PutBack, Restored, Frozen, Killed, alone, PutBack, Wiped]
-                    [round as usize % 9]
-            }
+            Self::Namespaces(_) => [
+                Killed, members, PutBack, Restored, Frozen, Killed, alone, PutBack, Wiped,
+            ][round as usize % 9],
         }
     }
 
@@ -265,11 +302,17 @@ impl Subject {
     }
 
     fn data_of(&self, member: &str) -> PathBuf {
-        self.config().with_file_name("nodes").join(member).join("data")
+        self.config()
+            .with_file_name("nodes")
+            .join(member)
+            .join("data")
     }
 
     fn config_of(&self, member: &str) -> String {
-        self.data_of(member).with_file_name("metadata-node.toml").display().to_string()
+        self.data_of(member)
+            .with_file_name("metadata-node.toml")
+            .display()
+            .to_string()
     }
 
     fn copy_of(&self, member: &str) -> PathBuf {
@@ -280,7 +323,11 @@ impl Subject {
     fn command(&self, args: &[&str]) -> Vec<u8> {
         let config = self.config().display().to_string();
         let output = wmall(&[&["--config", &config, "-q", "-o", "json"], args].concat());
-        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         output.stdout
     }
 
@@ -288,7 +335,10 @@ impl Subject {
     fn reached(&self, member: &str) -> (u64, u64) {
         let status: Value = serde_json::from_slice(&self.command(&["status"])).unwrap();
         let members = status["members"].as_array().unwrap();
-        let matched = members.iter().find(|m| m["name"] == member).and_then(|m| m["matched"].as_u64());
+        let matched = members
+            .iter()
+            .find(|m| m["name"] == member)
+            .and_then(|m| m["matched"].as_u64());
         (status["index"].as_u64().unwrap(), matched.unwrap_or(0))
     }
 
@@ -312,7 +362,9 @@ impl Subject {
         let mut members = MEMBERS.map(String::from);
         let leader = self.leader();
         members.sort_by_key(|member| *member != leader);
-        members.into_iter().find(|member| self.copy_of(member).exists())
+        members
+            .into_iter()
+            .find(|member| self.copy_of(member).exists())
     }
 
     /// Injects a fault and repairs it, blocking until done.
@@ -335,10 +387,16 @@ impl Subject {
                 self.signal(&leader, Signal::CONT);
             }
             Fault::Cut(cut) => {
-                let Self::Namespaces(cluster) = self else { panic!("they can't be cut off") };
+                let Self::Namespaces(cluster) = self else {
+                    panic!("they can't be cut off")
+                };
                 cluster.cut(&leader, cut);
                 wait(2500);
-                assert_ne!(cluster.leader(), leader, "{cut:?}: it was cut off, and another leads");
+                assert_ne!(
+                    cluster.leader(),
+                    leader,
+                    "{cut:?}: it was cut off, and another leads"
+                );
                 wait(500);
                 cluster.heal();
             }
@@ -359,10 +417,24 @@ impl Subject {
 
     /// Waits until the metadata's new incarnation has started and accepts puts.
     fn wait_until_it_takes_files(&self) {
-        let (config, file) = (self.config().display().to_string(), self.config().with_file_name("probe"));
+        let (config, file) = (
+            self.config().display().to_string(),
+            self.config().with_file_name("probe"),
+        );
         std::fs::write(&file, "probe").unwrap();
-        let put = ["--config", &config, "-q", "--timeout", "5s", "put", file.to_str().unwrap(), "b/probe"];
-        wait_until("the restored cluster takes files", LONG, || wmall(&put).status.success());
+        let put = [
+            "--config",
+            &config,
+            "-q",
+            "--timeout",
+            "5s",
+            "put",
+            file.to_str().unwrap(),
+            "b/probe",
+        ];
+        wait_until("the restored cluster takes files", LONG, || {
+            wmall(&put).status.success()
+        });
     }
 
     /// Restores all members, which must be stopped. Every acknowledged command is in the longest log of the
@@ -371,13 +443,36 @@ impl Subject {
         self.agree_on_members();
         let ends = MEMBERS.map(|member| {
             let config = self.config_of(member);
-            let told = json(&["--config", &config, "meta", "recover", "--from-survivor", "--dry-run"]);
-            (told["last_term"].as_u64().unwrap(), told["last"].as_u64().unwrap(), member)
+            let told = json(&[
+                "--config",
+                &config,
+                "meta",
+                "recover",
+                "--from-survivor",
+                "--dry-run",
+            ]);
+            (
+                told["last_term"].as_u64().unwrap(),
+                told["last"].as_u64().unwrap(),
+                member,
+            )
         });
         let (.., most) = ends.into_iter().max().unwrap();
-        let snapshot = self.config().with_file_name("left.snap").display().to_string();
+        let snapshot = self
+            .config()
+            .with_file_name("left.snap")
+            .display()
+            .to_string();
         let _ = std::fs::remove_file(&snapshot);
-        json(&["--config", &self.config_of(most), "meta", "snapshot", "save", "--local", &snapshot]);
+        json(&[
+            "--config",
+            &self.config_of(most),
+            "meta",
+            "snapshot",
+            "save",
+            "--local",
+            &snapshot,
+        ]);
         let mut life = None;
         for member in MEMBERS {
             // The copy of the old member's data is useless to the restored member.
@@ -393,11 +488,17 @@ impl Subject {
     /// the other configurations lack.
     fn agree_on_members(&self) {
         let read = |member: &str| -> toml::Table {
-            std::fs::read_to_string(self.config_of(member)).unwrap().parse().unwrap()
+            std::fs::read_to_string(self.config_of(member))
+                .unwrap()
+                .parse()
+                .unwrap()
         };
         let own = |member: &str| {
             let members = read(member)["members"].as_array().unwrap().clone();
-            members.into_iter().find(|m| m["name"].as_str() == Some(member)).unwrap()
+            members
+                .into_iter()
+                .find(|m| m["name"].as_str() == Some(member))
+                .unwrap()
         };
         let all: Vec<toml::Value> = MEMBERS.iter().map(|member| own(member)).collect();
         for member in MEMBERS {
@@ -409,7 +510,9 @@ impl Subject {
     }
 
     fn put_back(&mut self) {
-        let member = self.copied().expect("a folder was copied in a round before");
+        let member = self
+            .copied()
+            .expect("a folder was copied in a round before");
         let (data, said) = (self.data_of(&member), self.said(&member).len());
         self.kill(&member);
         std::fs::remove_dir_all(&data).unwrap();
@@ -424,7 +527,10 @@ impl Subject {
             wait_until("it stops", LONG, || !self.runs(&member));
         } else {
             let said = self.said(&member).split_off(said);
-            assert!(said.contains("error[unsafe]"), "{member} ended, and not since it was put back: {said}");
+            assert!(
+                said.contains("error[unsafe]"),
+                "{member} ended, and not since it was put back: {said}"
+            );
         }
         self.take_in(&member);
     }
@@ -432,24 +538,40 @@ impl Subject {
 
 /// Counts the commands that received a response.
 fn answers(log: &[(u64, Operation)]) -> usize {
-    log.iter().filter(|(_, operation)| operation.answer != Answer::Unknown).count()
+    log.iter()
+        .filter(|(_, operation)| operation.answer != Answer::Unknown)
+        .count()
 }
 
 fn copy_folder(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 /// Runs a command that needs no running cluster, and parses its JSON output.
 fn json(args: &[&str]) -> Value {
     let output = wmall(&[&["-q", "-o", "json"], args].concat());
-    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{args:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all: needs root to cut the network"]
 async fn every_answer_is_one_that_a_single_register_could_have_given() {
-    let runs = std::env::var("WMALL_RUNS").ok().and_then(|r| r.parse().ok()).unwrap_or(9u64);
+    let runs = std::env::var("WMALL_RUNS")
+        .ok()
+        .and_then(|r| r.parse().ok())
+        .unwrap_or(9u64);
     let mut subject = tokio::task::block_in_place(Subject::up);
     let mut config = ClientConfig::load(&subject.config()).unwrap();
     config.timeout_ms = 2_500;
@@ -460,10 +582,23 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
         let mut clients = JoinSet::new();
         let shared = Client::connect(&config).await.unwrap();
         for number in 0..CLIENTS {
-            let store =
-                if number < OWN_CLIENTS { Client::connect(&config).await.unwrap() } else { shared.clone() };
-            let (rng, next, seen) = (round * CLIENTS + number, round << 20, vec![None; NAMES as usize]);
-            let client = Caller { store, number, rng, next, seen };
+            let store = if number < OWN_CLIENTS {
+                Client::connect(&config).await.unwrap()
+            } else {
+                shared.clone()
+            };
+            let (rng, next, seen) = (
+                round * CLIENTS + number,
+                round << 20,
+                vec![None; NAMES as usize],
+            );
+            let client = Caller {
+                store,
+                number,
+                rng,
+                next,
+                seen,
+            };
             clients.spawn(client.run(bucket.clone(), round, start, (log.clone(), pause.clone())));
         }
         tokio::time::sleep(Duration::from_millis(600)).await;
@@ -485,8 +620,15 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
         }
         let log = log.lock().unwrap();
         for name in 0..NAMES {
-            let of_name: Vec<Operation> = log.iter().filter(|(n, _)| *n == name).map(|(_, o)| *o).collect();
-            assert!(is_linearizable(&of_name), "round {round}, {fault:?}, name {name}: {of_name:#?}");
+            let of_name: Vec<Operation> = log
+                .iter()
+                .filter(|(n, _)| *n == name)
+                .map(|(_, o)| *o)
+                .collect();
+            assert!(
+                is_linearizable(&of_name),
+                "round {round}, {fault:?}, name {name}: {of_name:#?}"
+            );
         }
         answered += answers(&log);
         unanswered += log.len() - answers(&log);

@@ -26,7 +26,11 @@ fn cluster(data: &str, scheme: &str) -> Cluster {
 }
 
 fn put_some(cluster: &Cluster, from: u64) -> Files {
-    cluster.put_files(from..from + 4, 2 << 20, &["--pool", "p", "--chunk-size", "128K"])
+    cluster.put_files(
+        from..from + 4,
+        2 << 20,
+        &["--pool", "p", "--chunk-size", "128K"],
+    )
 }
 
 #[test]
@@ -56,20 +60,35 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
     cluster.wait_status("it is replaced", LONG, |s| empty(s) && all_stable(s));
     assert!(cluster.run(&["events"]).contains("disk_quarantined"));
     let findings = cluster.json_any(&["health"]);
-    assert!(findings.as_array().unwrap().iter().any(|f| f["code"] == "DISKS_QUARANTINED"), "{findings}");
+    assert!(
+        findings
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|f| f["code"] == "DISKS_QUARANTINED"),
+        "{findings}"
+    );
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
         assert_eq!(cluster.json(&["verify", cid, "--deep"])["pieces_bad"], 0);
     }
     // The honest nodes were challenged just as often, and none is quarantined.
     let status = cluster.json(&["status"]);
-    let honest = status["nodes"].as_array().unwrap().iter().filter(|n| n["name"] != "data-2");
+    let honest = status["nodes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|n| n["name"] != "data-2");
     assert!(
-        honest.flat_map(|n| n["disks"].as_array().unwrap()).all(|d| d["quarantined"] == false),
+        honest
+            .flat_map(|n| n["disks"].as_array().unwrap())
+            .all(|d| d["quarantined"] == false),
         "{status}"
     );
     cluster.run(&["disk", "release", "data-2/disk-1"]);
-    cluster.fails(&["disk", "release", "data-1/disk-1"]).expect(1, "precondition_failed");
+    cluster
+        .fails(&["disk", "release", "data-1/disk-1"])
+        .expect(1, "precondition_failed");
 }
 
 #[test]
@@ -120,8 +139,13 @@ fn false_promises_are_found_out(data: &str, scheme: &str) {
         config.insert("compare_every".into(), "20ms".into());
     });
     let held = |s: &Value| node(s, "data-3")["disks"][0]["pieces"] == s["chunks"]["stable"];
-    cluster.wait_status("it has what it promised", LONG, |s| held(s) && all_stable(s));
-    assert!(cluster.run(&["events"]).contains("pieces_bad"), "somebody noticed");
+    cluster.wait_status("it has what it promised", LONG, |s| {
+        held(s) && all_stable(s)
+    });
+    assert!(
+        cluster.run(&["events"]).contains("pieces_bad"),
+        "somebody noticed"
+    );
     cluster.assert_deep(&files);
 }
 
@@ -146,11 +170,16 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
     let text = std::fs::read_to_string(&config).unwrap();
     let mut changed: toml::Table = text.parse().unwrap();
     changed.insert("zone".into(), "elsewhere".into());
-    changed["disks"][0].as_table_mut().unwrap().insert("weight".into(), 1_000_000.into());
+    changed["disks"][0]
+        .as_table_mut()
+        .unwrap()
+        .insert("weight".into(), 1_000_000.into());
     std::fs::write(&config, changed.to_string()).unwrap();
     let before = cluster.json(&["status"]);
     let _liar = liar(&cluster, "data-3", &["full"]);
-    cluster.wait_status("it says so", LONG, |s| status::disk(s, "data-3", "disk-1")["writable"] == false);
+    cluster.wait_status("it says so", LONG, |s| {
+        status::disk(s, "data-3", "disk-1")["writable"] == false
+    });
     let files = cluster.put_files(1..5, 2 << 20, &["--chunk-size", "128K"]);
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
@@ -158,21 +187,44 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
     let after = cluster.json(&["status"]);
     assert_eq!(after["capacity"]["level"], "safe", "{after}");
     let ratio = after["capacity"]["ratio_ppm"].as_u64().unwrap();
-    assert!(ratio <= 250_000, "a fifth of the cluster says to be full: {after}");
+    assert!(
+        ratio <= 250_000,
+        "a fifth of the cluster says to be full: {after}"
+    );
     let disk = status::disk(&after, "data-3", "disk-1");
-    assert_eq!((&disk["weight"], &disk["waiting_weight"]), (&100.into(), &1_000_000.into()), "{disk}");
-    assert!(status::slots(&after, "data-3") <= status::slots(&before, "data-3"), "{after}");
+    assert_eq!(
+        (&disk["weight"], &disk["waiting_weight"]),
+        (&100.into(), &1_000_000.into()),
+        "{disk}"
+    );
+    assert!(
+        status::slots(&after, "data-3") <= status::slots(&before, "data-3"),
+        "{after}"
+    );
     let byzantine = node(&after, "data-3");
     assert_eq!(
         (&byzantine["zone"], &byzantine["waiting_zone"]),
         (&node(&before, "data-3")["zone"], &"elsewhere".into())
     );
     let findings = cluster.json_any(&["health"]).to_string();
-    assert!(findings.contains("LAYOUT_WAITING") && findings.contains("requests 1000000"), "{findings}");
+    assert!(
+        findings.contains("LAYOUT_WAITING") && findings.contains("requests 1000000"),
+        "{findings}"
+    );
     // Accepting the request only stages it, so the operator sees the effect first.
     let staged = cluster.json(&["layout", "accept", "data-3"]);
-    let of_liar = staged["disks"].as_array().unwrap().iter().find(|d| d["node"] == "data-3").unwrap();
-    assert_eq!((&of_liar["draft_weight"], &of_liar["draft_zone"]), (&1_000_000.into(), &"elsewhere".into()));
+    let of_liar = staged["disks"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|d| d["node"] == "data-3")
+        .unwrap();
+    assert_eq!(
+        (&of_liar["draft_weight"], &of_liar["draft_zone"]),
+        (&1_000_000.into(), &"elsewhere".into())
+    );
     cluster.run(&["layout", "revert"]);
-    cluster.fails(&["layout", "accept", "data-1"]).expect(1, "precondition_failed");
+    cluster
+        .fails(&["layout", "accept", "data-1"])
+        .expect(1, "precondition_failed");
 }

@@ -7,7 +7,13 @@ use serde_json::Value;
 use wmall_tests::{Cluster, bytes, restore_member, wait_until, wmall, wmall_fails};
 
 fn config_of(cluster: &Cluster, node: &str) -> String {
-    cluster.folder().join("nodes").join(node).join("metadata-node.toml").display().to_string()
+    cluster
+        .folder()
+        .join("nodes")
+        .join(node)
+        .join("metadata-node.toml")
+        .display()
+        .to_string()
 }
 
 fn data_of(cluster: &Cluster, node: &str) -> PathBuf {
@@ -18,7 +24,14 @@ const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 
 #[test]
 fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_has_looked() {
-    let cluster = Cluster::up_with(&["--data", "3", "--condemned-grace", "1s", "--upload-grace", "2s"]);
+    let cluster = Cluster::up_with(&[
+        "--data",
+        "3",
+        "--condemned-grace",
+        "1s",
+        "--upload-grace",
+        "2s",
+    ]);
     cluster.run(&["bucket", "create", "b"]);
     let (before, after) = (bytes(1, 3_000_000), bytes(2, 2_000_000));
     let file = cluster.write("before", &before);
@@ -30,9 +43,10 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
         (&1.into(), &1.into(), &4.into()),
         "three chunks, and one for the manifest"
     );
-    let verified: Value =
-        serde_json::from_slice(&wmall(&["-o", "json", "meta", "snapshot", "verify", &snapshot]).stdout)
-            .unwrap();
+    let verified: Value = serde_json::from_slice(
+        &wmall(&["-o", "json", "meta", "snapshot", "verify", &snapshot]).stdout,
+    )
+    .unwrap();
     assert_eq!(verified, summary);
     // Writes after the snapshot are lost when the metadata is restored.
     let file = cluster.write("after", &after);
@@ -40,24 +54,45 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     // A corrupt snapshot is rejected, and so is a valid one on another cluster's node. Neither changes
     // anything.
     let other = cluster.path("other");
-    let names = ["--metadata", "metadata-1=127.0.0.1:1", "--data", "data-1=127.0.0.1:2@z"];
+    let names = [
+        "--metadata",
+        "metadata-1=127.0.0.1:1",
+        "--data",
+        "data-1=127.0.0.1:2@z",
+    ];
     let made = wmall(&[&["cluster", "init", "--dir", &other], &names[..]].concat());
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    assert!(
+        made.status.success(),
+        "{}",
+        String::from_utf8_lossy(&made.stderr)
+    );
     let foreign = format!("{other}/nodes/metadata-1/metadata-node.toml");
-    let refused = wmall_fails(&["--config", &foreign, "meta", "snapshot", "restore", &snapshot]);
-    assert!(refused.stderr.contains("another cluster"), "{}", refused.stderr);
+    let refused = wmall_fails(&[
+        "--config", &foreign, "meta", "snapshot", "restore", &snapshot,
+    ]);
+    assert!(
+        refused.stderr.contains("another cluster"),
+        "{}",
+        refused.stderr
+    );
     let content = std::fs::read(&snapshot).unwrap();
     for at in [0, 9, 20, content.len() / 2, content.len() - 1] {
         let mut rotten = content.clone();
         rotten[at] ^= 1;
         let path = cluster.write("rotten.snap", &rotten);
-        assert_eq!(wmall_fails(&["meta", "snapshot", "verify", &path]).exit, 1, "byte {at}");
+        assert_eq!(
+            wmall_fails(&["meta", "snapshot", "verify", &path]).exit,
+            1,
+            "byte {at}"
+        );
     }
     MEMBERS.iter().for_each(|m| cluster.devnet("kill", m, &[]));
     let mut life = None;
     for member in MEMBERS {
         let config = config_of(&cluster, member);
-        let refused = wmall_fails(&["--config", &config, "meta", "snapshot", "restore", &snapshot]);
+        let refused = wmall_fails(&[
+            "--config", &config, "meta", "snapshot", "restore", &snapshot,
+        ]);
         assert!(refused.stderr.contains("not empty"), "{}", refused.stderr);
         std::fs::remove_dir_all(data_of(&cluster, member)).unwrap();
         let mut foreign = content.clone();
@@ -70,11 +105,17 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     MEMBERS.iter().for_each(|m| cluster.devnet("start", m, &[]));
     cluster.wait_status("all nodes are heard of", Duration::from_secs(60), |s| {
         s["deletion_held"] == true
-            && s["nodes"].as_array().unwrap().iter().all(|n| n["silent_ms"].is_number())
+            && s["nodes"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|n| n["silent_ms"].is_number())
     });
     cluster.assert_content("b/kept", &before);
     cluster.run(&["verify", &kept, "--deep"]);
-    cluster.fails(&["get", &lost, "-O", "-"]).expect(1, "not_found");
+    cluster
+        .fails(&["get", &lost, "-O", "-"])
+        .expect(1, "not_found");
     // The lost file's pieces are still on disk, and new puts work.
     let pieces = |s: &Value| s["nodes"][0]["disks"][0]["pieces"].as_u64().unwrap();
     assert_eq!(pieces(&cluster.json(&["status"])), 4 + 3);
@@ -93,8 +134,17 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     cluster.run(&["verify", &kept, "--deep"]);
     let listed = cluster.json(&["meta", "snapshot", "ls"]);
     let listed = listed.as_array().unwrap();
-    assert!(listed.iter().all(|s| s["bytes"].as_u64().unwrap() > 0 && s["backup"] == false), "{listed:?}");
-    assert_eq!(listed.len(), 3, "each member has the one that it began with");
+    assert!(
+        listed
+            .iter()
+            .all(|s| s["bytes"].as_u64().unwrap() > 0 && s["backup"] == false),
+        "{listed:?}"
+    );
+    assert_eq!(
+        listed.len(),
+        3,
+        "each member has the one that it began with"
+    );
 }
 
 #[test]
@@ -109,8 +159,14 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
     cluster.devnet("start", "metadata-1", &[]);
     let files = || -> Vec<String> {
         let listed = cluster.json(&["meta", "snapshot", "ls"]);
-        let backups = listed.as_array().unwrap().iter().filter(|s| s["backup"] == true);
-        backups.map(|s| s["name"].as_str().unwrap().to_string()).collect()
+        let backups = listed
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|s| s["backup"] == true);
+        backups
+            .map(|s| s["name"].as_str().unwrap().to_string())
+            .collect()
     };
     let mut seen = std::collections::BTreeSet::new();
     wait_until("four backups were written", Duration::from_secs(30), || {
@@ -118,12 +174,18 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
         seen.len() >= 4
     });
     cluster.devnet("stop", "metadata-1", &[]);
-    let files = std::fs::read_dir(&folder).unwrap().map(|e| e.unwrap().path().display().to_string());
+    let files = std::fs::read_dir(&folder)
+        .unwrap()
+        .map(|e| e.unwrap().path().display().to_string());
     let kept: Vec<String> = files.filter(|p| p.ends_with(".snap")).collect();
     // The node may stop between writing the newest backup and deleting the oldest.
     assert!((2..=3).contains(&kept.len()), "{kept:?}");
     let verified = wmall(&["meta", "snapshot", "verify", kept.iter().max().unwrap()]);
-    assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stderr));
+    assert!(
+        verified.status.success(),
+        "{}",
+        String::from_utf8_lossy(&verified.stderr)
+    );
 }
 
 #[test]
@@ -137,7 +199,12 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
         cluster.devnet("kill", &name, &[]);
         cluster.devnet("start", &name, &["--wipe"]);
         let members = cluster.json(&["meta", "member", "ls"]);
-        let ids: Vec<u64> = members.as_array().unwrap().iter().map(|m| m["id"].as_u64().unwrap()).collect();
+        let ids: Vec<u64> = members
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|m| m["id"].as_u64().unwrap())
+            .collect();
         assert_eq!(ids.len(), 3, "{members}");
         assert!(ids.contains(&(4 + round)), "an id is used once: {members}");
         cluster.assert_content(&cid, &content);
@@ -153,13 +220,29 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
     cluster.devnet("kill", victim, &[]);
     cluster.run(&["bucket", "create", "b"]);
     cluster.devnet("start", victim, &[]);
-    cluster.fails(&["meta", "member", "rm", "99"]).expect(1, "not_found");
+    cluster
+        .fails(&["meta", "member", "rm", "99"])
+        .expect(1, "not_found");
     let address = members[0]["address"].as_str().unwrap();
     cluster
-        .fails(&["meta", "member", "add", &format!("other={address}"), "--id", "9"])
+        .fails(&[
+            "meta",
+            "member",
+            "add",
+            &format!("other={address}"),
+            "--id",
+            "9",
+        ])
         .expect(1, "already_exists");
     cluster.run(&["meta", "member", "rm", "4"]);
-    assert_eq!(cluster.json(&["meta", "member", "ls"]).as_array().unwrap().len(), 2);
+    assert_eq!(
+        cluster
+            .json(&["meta", "member", "ls"])
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
     cluster.run(&["bucket", "create", "c"]);
     cluster.assert_content(&cid, &content);
 }
@@ -167,17 +250,27 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
 /// Runs a command on a metadata node's data directory and parses its JSON output.
 fn on_folder(config: &str, args: &[&str]) -> Value {
     let output = wmall(&[&["-o", "json", "--config", config], args].concat());
-    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{args:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 /// Waits until `member` has replicated every committed entry.
 fn wait_for_all_at(cluster: &Cluster, member: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
-    cluster.wait_status("the member has all there is", Duration::from_secs(30), |s| {
-        let members = s["members"].as_array().unwrap();
-        members.iter().any(|m| m["name"] == member && m["matched"].as_u64() >= Some(reached))
-    });
+    cluster.wait_status(
+        "the member has all there is",
+        Duration::from_secs(30),
+        |s| {
+            let members = s["members"].as_array().unwrap();
+            members
+                .iter()
+                .any(|m| m["name"] == member && m["matched"].as_u64() >= Some(reached))
+        },
+    );
 }
 
 /// Two of three members are lost permanently. All data is recovered from the third, and two new members join
@@ -190,7 +283,10 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     let mut files = cluster.put_files(1..4, 300_000, &[]);
     let named = bytes(9, 2_500_000);
     let path = cluster.write("named", &named);
-    files.push((cluster.put(&path, &["b/named", "--chunk-size", "1M", "--ack", "all"]), named.clone()));
+    files.push((
+        cluster.put(&path, &["b/named", "--chunk-size", "1M", "--ack", "all"]),
+        named.clone(),
+    ));
     // The survivor is a follower, so it may hold entries without knowing that they were committed.
     let leader = cluster.leader();
     let survivor = MEMBERS.into_iter().find(|m| *m != leader).unwrap();
@@ -206,34 +302,79 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     let running = cluster.path("running.snap");
     let local = ["meta", "snapshot", "save", "--local", &running];
     let client = cluster.config();
-    wait_until("a member that none leads saves what it has", Duration::from_secs(60), || {
-        let from = [&["--config", &client], &local[..], &["--from", survivor]].concat();
-        wmall(&from).status.success()
-    });
+    wait_until(
+        "a member that none leads saves what it has",
+        Duration::from_secs(60),
+        || {
+            let from = [&["--config", &client], &local[..], &["--from", survivor]].concat();
+            wmall(&from).status.success()
+        },
+    );
     let config = config_of(&cluster, survivor);
-    assert_eq!(on_folder(&config, &["meta", "snapshot", "verify", &running])["files"], 4);
+    assert_eq!(
+        on_folder(&config, &["meta", "snapshot", "verify", &running])["files"],
+        4
+    );
     let recover = ["--config", &config, "meta", "recover", "--from-survivor"];
     wmall_fails(&[&recover[..], &["--yes"]].concat()).expect(5, "unsafe");
     wmall_fails(&[&["--config", &config], &local[..]].concat()).expect(5, "unsafe");
     cluster.devnet("kill", survivor, &[]);
     let stopped = cluster.path("stopped.snap");
     let saved = on_folder(&config, &["meta", "snapshot", "save", "--local", &stopped]);
-    assert_eq!((&saved["files"], &saved["objects"]), (&4.into(), &1.into()), "{saved}");
-    let told = on_folder(&config, &["meta", "recover", "--from-survivor", "--dry-run"]);
-    assert_eq!((told["members"].as_array().unwrap().len(), &told["last"]), (3, &saved["index"]), "{told}");
+    assert_eq!(
+        (&saved["files"], &saved["objects"]),
+        (&4.into(), &1.into()),
+        "{saved}"
+    );
+    let told = on_folder(
+        &config,
+        &["meta", "recover", "--from-survivor", "--dry-run"],
+    );
+    assert_eq!(
+        (told["members"].as_array().unwrap().len(), &told["last"]),
+        (3, &saved["index"]),
+        "{told}"
+    );
     let refused = wmall_fails(&recover);
-    assert!(refused.expect(5, "unsafe").stderr.contains("would be lost permanently"), "{}", refused.stderr);
+    assert!(
+        refused
+            .expect(5, "unsafe")
+            .stderr
+            .contains("would be lost permanently"),
+        "{}",
+        refused.stderr
+    );
     let recovered = on_folder(&config, &["meta", "recover", "--from-survivor", "--yes"]);
     let kept = PathBuf::from(recovered["kept"].as_str().unwrap());
-    assert!(kept.join("born.json").exists(), "the folder of before is kept: {recovered}");
+    assert!(
+        kept.join("born.json").exists(),
+        "the folder of before is kept: {recovered}"
+    );
     wmall_fails(&[&recover[..], &["--yes"]].concat()).expect(5, "unsafe");
     cluster.devnet("start", survivor, &[]);
-    cluster.wait_status("all data nodes are heard of", Duration::from_secs(60), |s| {
-        s["deletion_held"] == true
-            && s["nodes"].as_array().unwrap().iter().all(|n| n["silent_ms"].is_number())
-    });
-    assert_eq!(cluster.json(&["meta", "member", "ls"]).as_array().unwrap().len(), 1);
-    files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
+    cluster.wait_status(
+        "all data nodes are heard of",
+        Duration::from_secs(60),
+        |s| {
+            s["deletion_held"] == true
+                && s["nodes"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .all(|n| n["silent_ms"].is_number())
+        },
+    );
+    assert_eq!(
+        cluster
+            .json(&["meta", "member", "ls"])
+            .as_array()
+            .unwrap()
+            .len(),
+        1
+    );
+    files
+        .iter()
+        .for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.assert_content("b/named", &named);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
     // The lost nodes rejoin as new members, and form a quorum without the survivor.
@@ -241,8 +382,17 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         cluster.devnet("start", member, &["--wipe"]);
     }
     let members = cluster.json(&["meta", "member", "ls"]);
-    let ids: Vec<u64> = members.as_array().unwrap().iter().map(|m| m["id"].as_u64().unwrap()).collect();
-    assert_eq!((ids.len(), ids.iter().filter(|id| **id > 3).count()), (3, 2), "{members}");
+    let ids: Vec<u64> = members
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|m| m["id"].as_u64().unwrap())
+        .collect();
+    assert_eq!(
+        (ids.len(), ids.iter().filter(|id| **id > 3).count()),
+        (3, 2),
+        "{members}"
+    );
     cluster.devnet("kill", survivor, &[]);
     cluster.run(&["bucket", "create", "c"]);
     files.extend(cluster.put_files(6..7, 300_000, &[]));
@@ -265,8 +415,17 @@ fn a_rotten_raft_log_is_refused_and_says_what_to_do() {
     let mut content = std::fs::read(&log).unwrap();
     content[200] ^= 1;
     std::fs::write(&log, content).unwrap();
-    let failed = wmall_fails(&["--config", &config_of(&cluster, "metadata-1"), "metadata-node", "run"]);
+    let failed = wmall_fails(&[
+        "--config",
+        &config_of(&cluster, "metadata-1"),
+        "metadata-node",
+        "run",
+    ]);
     for part in ["segment 0 is damaged at byte", "wmall meta member rm"] {
-        assert!(failed.stderr.contains(part), "{part:?} is not in {}", failed.stderr);
+        assert!(
+            failed.stderr.contains(part),
+            "{part:?} is not in {}",
+            failed.stderr
+        );
     }
 }

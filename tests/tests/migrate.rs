@@ -15,7 +15,11 @@ fn new_cluster() -> Cluster {
 }
 
 fn names(list: &Value) -> Vec<&str> {
-    list.as_array().unwrap().iter().map(|entry| entry["name"].as_str().unwrap()).collect()
+    list.as_array()
+        .unwrap()
+        .iter()
+        .map(|entry| entry["name"].as_str().unwrap())
+        .collect()
 }
 
 /// Asserts that the cluster holds the content that `tests/releases/format_1/fill.sh` creates.
@@ -30,18 +34,30 @@ fn assert_migrated(cluster: &Cluster) {
         cluster.assert_content(name, &numbers(last));
     }
     let buckets = cluster.json(&["bucket", "ls"]);
-    assert_eq!(names(&buckets), ["empty", "kept", "plain"], "no staging bucket is left");
+    assert_eq!(
+        names(&buckets),
+        ["empty", "kept", "plain"],
+        "no staging bucket is left"
+    );
     let rules = json!({"retention_ms": 50 * YEAR_MS, "undelete_ms": 86_400_000, "max_objects": 100, "max_bytes": 1 << 30});
     assert_eq!(buckets[1]["rules"], rules);
     let pools = cluster.json(&["pool", "ls"]);
     assert_eq!(names(&pools), ["3x", "coded"]);
     assert_eq!(buckets[2]["pool"], pools[1]["id"]);
     let scopes = cluster.run(&["user", "ls"]);
-    assert!(["alice", "kept:read", "plain:write"].iter().all(|word| scopes.contains(word)), "{scopes}");
+    assert!(
+        ["alice", "kept:read", "plain:write"]
+            .iter()
+            .all(|word| scopes.contains(word)),
+        "{scopes}"
+    );
     assert_eq!(cluster.json(&["status"])["files"], 7);
 
     cluster.fails(&["rm", "kept/blocks/1"]).expect(1, "locked");
-    assert_eq!(names(&cluster.json(&["ls", "plain", "--removed"])), ["removed", "replaced"]);
+    assert_eq!(
+        names(&cluster.json(&["ls", "plain", "--removed"])),
+        ["removed", "replaced"]
+    );
     cluster.run(&["undelete", "plain/removed"]);
     cluster.assert_content("plain/removed", &numbers(300));
 }
@@ -58,32 +74,59 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
     let migrate = ["migrate", "--old-binary", &old, "--old-config", &saved];
     let planned = cluster.json(&[&migrate[..], &["--dry-run"]].concat());
     assert_eq!(
-        [&planned["files"], &planned["objects"], &planned["removed_objects"], &planned["pins"]],
+        [
+            &planned["files"],
+            &planned["objects"],
+            &planned["removed_objects"],
+            &planned["pins"]
+        ],
         [7, 5, 2, 1]
     );
-    assert_eq!(cluster.json(&["bucket", "ls"]), json!([]), "a dry run changes nothing");
+    assert_eq!(
+        cluster.json(&["bucket", "ls"]),
+        json!([]),
+        "a dry run changes nothing"
+    );
 
     let files = files_below(&Path::new(&saved).join("files"));
-    let holding = |last| files.iter().find(|path| fs::read(path).unwrap() == numbers(last)).unwrap();
+    let holding = |last| {
+        files
+            .iter()
+            .find(|path| fs::read(path).unwrap() == numbers(last))
+            .unwrap()
+    };
     let (large, pinned) = (holding(30_000), holding(400));
     fs::write(large, numbers(29_999)).unwrap();
     cluster.fails(&migrate).expect(1, "migration_incomplete");
     assert!(!names(&cluster.json(&["ls", "plain"])).contains(&"chunks"));
     fs::remove_file(large).unwrap();
     assert!(
-        cluster.fails(&migrate).expect(1, "migration_incomplete").stderr.contains("no data node delivers")
+        cluster
+            .fails(&migrate)
+            .expect(1, "migration_incomplete")
+            .stderr
+            .contains("no data node delivers")
     );
 
     let other = pinned.file_name().unwrap().to_str().unwrap();
-    cluster.fails(&[&migrate[..], &["--skip-unreadable", other]].concat()).expect(1, "migration_incomplete");
+    cluster
+        .fails(&[&migrate[..], &["--skip-unreadable", other]].concat())
+        .expect(1, "migration_incomplete");
 
     fs::write(large, numbers(30_000)).unwrap();
     let report = cluster.json(&migrate);
-    assert_eq!(report["copied_bytes"], numbers(30_000).len(), "files of earlier runs are not copied again");
+    assert_eq!(
+        report["copied_bytes"],
+        numbers(30_000).len(),
+        "files of earlier runs are not copied again"
+    );
     assert_eq!(cluster.json(&migrate)["copied_bytes"], 0);
     assert_migrated(&cluster);
     for file in [large, pinned] {
-        cluster.assert_content(file.file_name().unwrap().to_str().unwrap(), &fs::read(file).unwrap());
+        cluster.assert_content(
+            file.file_name().unwrap().to_str().unwrap(),
+            &fs::read(file).unwrap(),
+        );
     }
     // The new cluster has diverged: the undeleted object is still removed in the old one.
     cluster.fails(&migrate).expect(1, "migration_incomplete");
@@ -94,15 +137,25 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
     let root = tempfile::tempdir().unwrap();
     unpack("format_1", root.path());
     let path = |name: &str| root.path().join(name).display().to_string();
-    let (metadata, data) =
-        (path("net/nodes/metadata-1/metadata-node.toml"), path("net/nodes/data-1/data-node.toml"));
+    let (metadata, data) = (
+        path("net/nodes/metadata-1/metadata-node.toml"),
+        path("net/nodes/data-1/data-node.toml"),
+    );
     for config in [&metadata, &data] {
-        fs::write(config, fs::read_to_string(config).unwrap().replace("/tmp/wmall-format-1/", &path("")))
-            .unwrap();
+        fs::write(
+            config,
+            fs::read_to_string(config)
+                .unwrap()
+                .replace("/tmp/wmall-format-1/", &path("")),
+        )
+        .unwrap();
     }
     let content = || {
         let hash = |path| (blake3::hash(&fs::read(&path).unwrap()), path);
-        files_below(root.path()).into_iter().map(hash).collect::<Vec<_>>()
+        files_below(root.path())
+            .into_iter()
+            .map(hash)
+            .collect::<Vec<_>>()
     };
     let (before, snapshot) = (content(), path("saved/metadata.snap"));
     let mut commands = vec![
@@ -110,7 +163,10 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
         vec!["-c", &metadata, "meta", "snapshot", "restore", &snapshot],
     ];
     for verb in ["run", "init", "check-config"] {
-        commands.extend([vec!["-c", &metadata, "metadata-node", verb], vec!["-c", &data, "data-node", verb]]);
+        commands.extend([
+            vec!["-c", &metadata, "metadata-node", verb],
+            vec!["-c", &data, "data-node", verb],
+        ]);
     }
     for args in commands {
         let stderr = wmall_fails(&args).stderr;
@@ -127,8 +183,16 @@ struct OldDevnet(String, String);
 
 impl OldDevnet {
     fn run(&self, args: &[&str]) -> Vec<u8> {
-        let output = Command::new(&self.0).env("WMALL_CONFIG", self.config()).args(args).output().unwrap();
-        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = Command::new(&self.0)
+            .env("WMALL_CONFIG", self.config())
+            .args(args)
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         output.stdout
     }
 
@@ -139,16 +203,23 @@ impl OldDevnet {
 
 impl Drop for OldDevnet {
     fn drop(&mut self) {
-        let _ = Command::new(&self.0).args(["devnet", "down", "--dir", &self.1]).status();
+        let _ = Command::new(&self.0)
+            .args(["devnet", "down", "--dir", &self.1])
+            .status();
     }
 }
 
 #[test]
 #[ignore = "soak: too long for CI; builds the first release"]
 fn a_cluster_of_the_real_first_release_is_migrated_despite_kills() {
-    let Some(release) = built_release(FORMAT_1) else { return };
+    let Some(release) = built_release(FORMAT_1) else {
+        return;
+    };
     let cluster = new_cluster();
-    let old = OldDevnet(release.join("wmall").display().to_string(), cluster.path("old"));
+    let old = OldDevnet(
+        release.join("wmall").display().to_string(),
+        cluster.path("old"),
+    );
     old.run(&[
         "devnet",
         "up",
@@ -164,7 +235,11 @@ fn a_cluster_of_the_real_first_release_is_migrated_despite_kills() {
     ]);
     let config = old.config();
     assert!(
-        Command::new(release_file("format_1/fill.sh")).args([&old.0, &config]).status().unwrap().success()
+        Command::new(release_file("format_1/fill.sh"))
+            .args([&old.0, &config])
+            .status()
+            .unwrap()
+            .success()
     );
     let stderr = wmall_fails(&["--config", &config, "--timeout", "3s", "status"]).stderr;
     assert!(stderr.contains("wmall migrate"), "{stderr}");
@@ -178,8 +253,13 @@ fn a_cluster_of_the_real_first_release_is_migrated_despite_kills() {
     }
     assert_eq!(cluster.json(&migrate)["complete"], true);
     for bucket in ["kept", "plain"] {
-        let before: Value = serde_json::from_slice(&old.run(&["-o", "json", "ls", bucket])).unwrap();
-        assert_eq!(cluster.json(&["ls", bucket]), before, "names, CIDs and times are the same");
+        let before: Value =
+            serde_json::from_slice(&old.run(&["-o", "json", "ls", bucket])).unwrap();
+        assert_eq!(
+            cluster.json(&["ls", bucket]),
+            before,
+            "names, CIDs and times are the same"
+        );
     }
     assert_migrated(&cluster);
 }

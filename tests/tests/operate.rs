@@ -22,28 +22,49 @@ fn put_some(cluster: &Cluster) -> Files {
 fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     let cluster = Cluster::up_with(&["--data", "5"]);
     // Move few slots at a time, so that the job can be paused while it is in progress.
-    ["metadata-1", "metadata-2", "metadata-3"].iter().for_each(|member| cluster.limit_moves(member, 16));
+    ["metadata-1", "metadata-2", "metadata-3"]
+        .iter()
+        .for_each(|member| cluster.limit_moves(member, 16));
     let files = put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     let started = cluster.json(&["node", "drain", "data-2"]);
     assert_eq!(started["job"], 1, "{started}");
-    wait_until("slots move", LONG, || cluster.run(&["events"]).contains("slots_move"));
+    wait_until("slots move", LONG, || {
+        cluster.run(&["events"]).contains("slots_move")
+    });
     let paused = cluster.json(&["job", "pause", "1"]);
     assert_eq!(paused["state"], "paused");
     // Moves in progress complete, and no new ones start.
     cluster.wait_status("it stands still", LONG, |s| s["repair"]["moving"] == 0);
-    let held = cluster.json(&["job", "show", "1"])["slots_left"].as_u64().unwrap();
+    let held = cluster.json(&["job", "show", "1"])["slots_left"]
+        .as_u64()
+        .unwrap();
     assert!(held > 0, "it was over before it was paused");
     let findings = cluster.json_any(&["health"]);
-    assert!(findings.as_array().unwrap().iter().any(|f| f["code"] == "JOBS_PAUSED"), "{findings}");
+    assert!(
+        findings
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|f| f["code"] == "JOBS_PAUSED"),
+        "{findings}"
+    );
     cluster.fails(&["health"]).expect(3, "health_warning");
     let muted = || {
         let findings = cluster.json_any(&["health"]);
-        findings.as_array()?.iter().find(|f| f["code"] == "JOBS_PAUSED")?["muted"].as_bool()
+        findings
+            .as_array()?
+            .iter()
+            .find(|f| f["code"] == "JOBS_PAUSED")?["muted"]
+            .as_bool()
     };
     cluster.run(&["health", "mute", "JOBS_PAUSED", "--ttl", "1h"]);
     assert_eq!(muted(), Some(true), "shown, and not counted");
-    let is_well = || wmall(&["--config", &cluster.config(), "health"]).status.success();
+    let is_well = || {
+        wmall(&["--config", &cluster.config(), "health"])
+            .status
+            .success()
+    };
     wait_until("what is muted does not count", LONG, is_well);
     cluster.run(&["health", "unmute", "JOBS_PAUSED"]);
     assert_eq!(muted(), Some(false));
@@ -57,9 +78,16 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     cluster.devnet("kill", &cluster.leader(), &[]);
     let after = cluster.json(&["events", "--first", "1"]);
     let kept = &after.as_array().unwrap()[..before.as_array().unwrap().len()];
-    assert_eq!(kept, before.as_array().unwrap(), "who leads now has every line");
+    assert_eq!(
+        kept,
+        before.as_array().unwrap(),
+        "who leads now has every line"
+    );
     let resumed = cluster.json(&["job", "resume", "1"]);
-    assert_eq!((&resumed["state"], &resumed["number"]), (&"running".into(), &1.into()));
+    assert_eq!(
+        (&resumed["state"], &resumed["number"]),
+        (&"running".into(), &1.into())
+    );
     let done = cluster.json(&["job", "watch", "1", "--wait", "3min"]);
     assert_eq!(
         (&done["state"], &done["slots_left"], &done["leaving"]),
@@ -71,12 +99,18 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     cluster.assert_refused(&["job", "show", "77"], 1, "not_found");
     cluster.assert_refused(&["job", "pause", "77"], 1, "not_found");
     cluster.run(&["node", "undrain", "data-2"]);
-    cluster
-        .wait_status("it is used again", LONG, |s| disk(s, "data-2", "disk-1")["slots"].as_u64() > Some(500));
+    cluster.wait_status("it is used again", LONG, |s| {
+        disk(s, "data-2", "disk-1")["slots"].as_u64() > Some(500)
+    });
     let second = cluster.json(&["node", "drain", "data-3"]);
     let number = second["job"].to_string();
-    cluster.fails(&["disk", "drain", "data-3/disk-1", "--wait", "1s"]).expect(6, "timeout");
-    assert_eq!(cluster.json(&["job", "cancel", &number])["state"], "cancelled");
+    cluster
+        .fails(&["disk", "drain", "data-3/disk-1", "--wait", "1s"])
+        .expect(6, "timeout");
+    assert_eq!(
+        cluster.json(&["job", "cancel", &number])["state"],
+        "cancelled"
+    );
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     assert!(disk(&cluster.json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(400));
     assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 2);
@@ -91,7 +125,9 @@ fn assert_follows(following: &mut Child) {
     let (lines, read) = mpsc::channel();
     std::thread::spawn(move || {
         let events = serde_json::Deserializer::from_reader(stdout).into_iter::<Value>();
-        events.map_while(Result::ok).try_for_each(|event| lines.send(event))
+        events
+            .map_while(Result::ok)
+            .try_for_each(|event| lines.send(event))
     });
     for number in 1.. {
         let event = read.recv_timeout(LONG).expect("the next event");
@@ -115,47 +151,127 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     cluster.add_disk("data-1", "disk-2", &other, 512 << 20);
     let small = cluster.folder().join("small");
     cluster.add_disk("data-1", "disk-3", &small, 256 << 20);
-    cluster.assert_refused(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-3"], 5, "unsafe");
     cluster.assert_refused(
-        &["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-1"],
+        &[
+            "disk",
+            "replace",
+            "data-1/disk-1",
+            "--with",
+            "data-1/disk-3",
+        ],
+        5,
+        "unsafe",
+    );
+    cluster.assert_refused(
+        &[
+            "disk",
+            "replace",
+            "data-1/disk-1",
+            "--with",
+            "data-1/disk-1",
+        ],
         1,
         "bad_request",
     );
-    cluster.assert_refused(&["disk", "replace", "data-1/disk-1", "--with", "data-9/disk-1"], 1, "not_found");
+    cluster.assert_refused(
+        &[
+            "disk",
+            "replace",
+            "data-1/disk-1",
+            "--with",
+            "data-9/disk-1",
+        ],
+        1,
+        "not_found",
+    );
     cluster.assert_refused(&["disk", "drain", "data-1/disk-9"], 1, "not_found");
     cluster.assert_refused(&["disk", "rm", "data-1/disk-1"], 5, "unsafe");
     // A dry run fails as the real command would, and changes nothing.
-    let small = ["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-3", "--dry-run"];
+    let small = [
+        "disk",
+        "replace",
+        "data-1/disk-1",
+        "--with",
+        "data-1/disk-3",
+        "--dry-run",
+    ];
     cluster.assert_refused(&small, 5, "unsafe");
     cluster.assert_refused(&["disk", "rm", "data-1/disk-1", "--dry-run"], 5, "unsafe");
-    let dry = cluster.json(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-2", "--dry-run"]);
-    assert!(dry["stuck"] == 0 && dry["slots"].as_u64() > Some(0) && dry["draining"] == false, "{dry}");
+    let dry = cluster.json(&[
+        "disk",
+        "replace",
+        "data-1/disk-1",
+        "--with",
+        "data-1/disk-2",
+        "--dry-run",
+    ]);
+    assert!(
+        dry["stuck"] == 0 && dry["slots"].as_u64() > Some(0) && dry["draining"] == false,
+        "{dry}"
+    );
     // Declining the confirmation prompt changes nothing either.
-    let (exit, told) =
-        cluster.at_a_terminal(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-2"], "n");
+    let (exit, told) = cluster.at_a_terminal(
+        &[
+            "disk",
+            "replace",
+            "data-1/disk-1",
+            "--with",
+            "data-1/disk-2",
+        ],
+        "n",
+    );
     assert!(
         exit == 1 && told.contains("Continue? [y/N]") && told.contains("error[declined]"),
         "{exit} {told}"
     );
     assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 0);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
-    let before = disk(&cluster.json(&["status"]), "data-1", "disk-1")["slots"].as_u64().unwrap();
+    let before = disk(&cluster.json(&["status"]), "data-1", "disk-1")["slots"]
+        .as_u64()
+        .unwrap();
     assert!(before > 0);
-    cluster.run(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-2", "--wait", "3min"]);
+    cluster.run(&[
+        "disk",
+        "replace",
+        "data-1/disk-1",
+        "--with",
+        "data-1/disk-2",
+        "--wait",
+        "3min",
+    ]);
     let status = cluster.json(&["status"]);
     assert_eq!(disk(&status, "data-1", "disk-1")["slots"], 0);
     let job = &cluster.json(&["job", "ls"])[0];
-    assert_eq!((&job["kind"], &job["state"]), (&"replace".into(), &"done".into()), "{job}");
+    assert_eq!(
+        (&job["kind"], &job["state"]),
+        (&"replace".into(), &"done".into()),
+        "{job}"
+    );
     // Remove the disk from the configuration, then from the cluster map.
     cluster.reconfigure("data-1", |config| {
-        config["disks"].as_array_mut().unwrap().retain(|d| d["name"].as_str() != Some("disk-1"));
+        config["disks"]
+            .as_array_mut()
+            .unwrap()
+            .retain(|d| d["name"].as_str() != Some("disk-1"));
     });
     cluster.run(&["disk", "rm", "data-1/disk-1", "--dry-run"]);
-    assert_eq!(cluster.json(&["node", "show", "data-1"])["disks"].as_array().unwrap().len(), 3);
+    assert_eq!(
+        cluster.json(&["node", "show", "data-1"])["disks"]
+            .as_array()
+            .unwrap()
+            .len(),
+        3
+    );
     let (exit, told) = cluster.at_a_terminal(&["disk", "rm", "data-1/disk-1"], "y");
     assert_eq!(exit, 0, "{told}");
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
-    assert_eq!(cluster.json(&["node", "show", "data-1"])["disks"].as_array().unwrap().len(), 2);
+    assert_eq!(
+        cluster.json(&["node", "show", "data-1"])["disks"]
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
         assert_eq!(cluster.json(&["verify", cid, "--deep"])["pieces_bad"], 0);
@@ -167,26 +283,62 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5"]);
     put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
-    cluster.assert_refused(&["layout", "stage", "data-1/disk-1", "--weight", "0"], 1, "out_of_bounds");
-    assert_eq!(cluster.fails(&["layout", "stage", "data-1/disk-1", "--weight", "-5"]).exit, 2);
-    cluster.assert_refused(&["layout", "apply", "--draft", "1"], 1, "precondition_failed");
+    cluster.assert_refused(
+        &["layout", "stage", "data-1/disk-1", "--weight", "0"],
+        1,
+        "out_of_bounds",
+    );
+    assert_eq!(
+        cluster
+            .fails(&["layout", "stage", "data-1/disk-1", "--weight", "-5"])
+            .exit,
+        2
+    );
+    cluster.assert_refused(
+        &["layout", "apply", "--draft", "1"],
+        1,
+        "precondition_failed",
+    );
     let slots = |view: &Value, field: &str| {
         let disks = view["disks"].as_array().unwrap();
-        disks.iter().find(|d| d["node"] == "data-1").unwrap()[field].as_u64().unwrap()
+        disks.iter().find(|d| d["node"] == "data-1").unwrap()[field]
+            .as_u64()
+            .unwrap()
     };
     let shown = cluster.json(&["layout", "show"]);
-    assert_eq!((&shown["version"], &shown["slots"]), (&Value::Null, &0.into()), "{shown}");
+    assert_eq!(
+        (&shown["version"], &shown["slots"]),
+        (&Value::Null, &0.into()),
+        "{shown}"
+    );
     let staged = cluster.json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
-    assert!(slots(&staged, "draft_slots") < slots(&staged, "slots") * 7 / 10, "{staged}");
-    assert!(staged["bytes"].as_u64() > Some(0) && staged["zones"].as_array().unwrap().len() == 5, "{staged}");
+    assert!(
+        slots(&staged, "draft_slots") < slots(&staged, "slots") * 7 / 10,
+        "{staged}"
+    );
+    assert!(
+        staged["bytes"].as_u64() > Some(0) && staged["zones"].as_array().unwrap().len() == 5,
+        "{staged}"
+    );
     let version = staged["version"].to_string();
     cluster.run(&["layout", "stage", "data-2/disk-1", "--weight", "90"]);
-    cluster.assert_refused(&["layout", "apply", "--draft", &version], 1, "precondition_failed");
+    cluster.assert_refused(
+        &["layout", "apply", "--draft", &version],
+        1,
+        "precondition_failed",
+    );
     cluster.run(&["layout", "revert"]);
     let staged = cluster.json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
-    cluster.assert_refused(&["layout", "apply", "--draft", &version, "--dry-run"], 1, "precondition_failed");
+    cluster.assert_refused(
+        &["layout", "apply", "--draft", &version, "--dry-run"],
+        1,
+        "precondition_failed",
+    );
     let draft = staged["version"].to_string();
-    assert_eq!(cluster.json(&["layout", "apply", "--draft", &draft, "--dry-run"]), staged);
+    assert_eq!(
+        cluster.json(&["layout", "apply", "--draft", &draft, "--dry-run"]),
+        staged
+    );
     cluster.run(&["layout", "apply", "--draft", &draft, "--yes"]);
     let foretold = slots(&staged, "draft_slots");
     cluster.wait_status("it is as was foretold", LONG, |s| {
@@ -196,7 +348,10 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
     // The new weight survives a restart.
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
-    assert_eq!(disk(&cluster.json(&["status"]), "data-1", "disk-1")["weight"], 50);
+    assert_eq!(
+        disk(&cluster.json(&["status"]), "data-1", "disk-1")["weight"],
+        50
+    );
 }
 
 /// A node in maintenance is not treated as lost, and maintenance that would make chunks unreadable is
@@ -207,23 +362,42 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     cluster.run(&["node", "maintenance", "data-2", "--for", "10min"]);
-    let held = disk(&cluster.json(&["status"]), "data-2", "disk-1")["slots"].as_u64().unwrap();
+    let held = disk(&cluster.json(&["status"]), "data-2", "disk-1")["slots"]
+        .as_u64()
+        .unwrap();
     cluster.devnet("stop", "data-2", &[]);
     // Wait until the leader itself reports that the grace period has passed.
     cluster.wait_status("it is down", LONG, |s| s["nodes"][1]["state"] == "down");
     let status = cluster.json(&["status"]);
-    assert_eq!(disk(&status, "data-2", "disk-1")["slots"].as_u64(), Some(held), "nothing was replaced");
+    assert_eq!(
+        disk(&status, "data-2", "disk-1")["slots"].as_u64(),
+        Some(held),
+        "nothing was replaced"
+    );
     let findings = cluster.json_any(&["health"]);
-    let codes: Vec<&str> = findings.as_array().unwrap().iter().map(|f| f["code"].as_str().unwrap()).collect();
-    assert!(codes.contains(&"NODES_IN_MAINTENANCE") && !codes.contains(&"NODES_DOWN"), "{findings}");
+    let codes: Vec<&str> = findings
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|f| f["code"].as_str().unwrap())
+        .collect();
+    assert!(
+        codes.contains(&"NODES_IN_MAINTENANCE") && !codes.contains(&"NODES_DOWN"),
+        "{findings}"
+    );
     cluster.run(&["node", "maintenance", "data-2", "--end"]);
-    cluster.wait_status("now it is", LONG, |s| disk(s, "data-2", "disk-1")["slots"] == 0 && is_at_rest(s));
+    cluster.wait_status("now it is", LONG, |s| {
+        disk(s, "data-2", "disk-1")["slots"] == 0 && is_at_rest(s)
+    });
     cluster.devnet("start", "data-2", &[]);
     cluster.run(&["pool", "create", "single", "--scheme", "1x", "--pgs", "64"]);
     // Store a single replica, which would be unreadable without the node that holds it.
     let content = bytes(9, 100_000);
     let cid = cluster.put(&cluster.write("in", &content), &["--pool", "single"]);
-    let chunk = cluster.json(&["file", "show", &cid])["chunks"][0].as_str().unwrap().to_string();
+    let chunk = cluster.json(&["file", "show", &cid])["chunks"][0]
+        .as_str()
+        .unwrap()
+        .to_string();
     let views = cluster.json(&["chunk", "show", &chunk]);
     let place = views[0]["pieces"][0]["node"].as_str().unwrap().to_string();
     cluster.assert_refused(&["node", "maintenance", &place], 5, "unsafe");
@@ -239,7 +413,10 @@ fn grades_are_told_for_every_place() {
     let files = put_some(&cluster);
     let file = cluster.json(&["file", "show", &files[0].0]);
     assert_eq!(
-        (&file["grades"]["now"]["stable"], &file["grades"]["without"]["warning"]),
+        (
+            &file["grades"]["now"]["stable"],
+            &file["grades"]["without"]["warning"]
+        ),
         (&13.into(), &13.into())
     );
     cluster.run(&["bucket", "create", "b"]);
@@ -248,23 +425,49 @@ fn grades_are_told_for_every_place() {
     assert_eq!(cluster.json(&["bucket", "grades", "b"])["stable"], 1);
     let node = cluster.json(&["node", "show", "data-1"]);
     assert_eq!(node["grades"]["lost"], "data-1");
-    assert_eq!(node["grades"]["now"]["stable"], node["grades"]["without"]["warning"], "{node}");
-    let pool = cluster.json(&["pool", "ls"])[0]["name"].as_str().unwrap().to_string();
+    assert_eq!(
+        node["grades"]["now"]["stable"], node["grades"]["without"]["warning"],
+        "{node}"
+    );
+    let pool = cluster.json(&["pool", "ls"])[0]["name"]
+        .as_str()
+        .unwrap()
+        .to_string();
     assert_eq!(cluster.json(&["pg", "ls", &pool]), serde_json::json!([]));
     cluster.devnet("kill", "data-3", &[]);
-    cluster.wait_status("it is missed", LONG, |s| s["chunks"]["warning"].as_u64() > Some(0));
+    cluster.wait_status("it is missed", LONG, |s| {
+        s["chunks"]["warning"].as_u64() > Some(0)
+    });
     assert_eq!(cluster.json(&["bucket", "grades", "b"])["warning"], 1);
     let status = cluster.json(&["status"]);
     let groups = cluster.json(&["pg", "ls", &pool]);
-    let warned: u64 =
-        groups.as_array().unwrap().iter().map(|g| g["grades"]["now"]["warning"].as_u64().unwrap()).sum();
-    assert_eq!(Some(warned), status["chunks"]["warning"].as_u64(), "groups and cluster say the same");
+    let warned: u64 = groups
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|g| g["grades"]["now"]["warning"].as_u64().unwrap())
+        .sum();
+    assert_eq!(
+        Some(warned),
+        status["chunks"]["warning"].as_u64(),
+        "groups and cluster say the same"
+    );
     let one = groups[0]["number"].to_string();
-    assert_eq!(cluster.json(&["pg", "show", &pool, &one])[0]["grades"], groups[0]["grades"]);
+    assert_eq!(
+        cluster.json(&["pg", "show", &pool, &one])[0]["grades"],
+        groups[0]["grades"]
+    );
     let disk = cluster.json(&["disk", "show", "data-1/disk-1"]);
-    assert_eq!(disk["grades"]["without"]["danger"], status["chunks"]["warning"], "{disk}");
-    cluster.fails(&["disk", "show", "data-1/disk-7"]).expect(1, "not_found");
-    cluster.fails(&["pg", "show", &pool, "5000"]).expect(1, "not_found");
+    assert_eq!(
+        disk["grades"]["without"]["danger"], status["chunks"]["warning"],
+        "{disk}"
+    );
+    cluster
+        .fails(&["disk", "show", "data-1/disk-7"])
+        .expect(1, "not_found");
+    cluster
+        .fails(&["pg", "show", &pool, "5000"])
+        .expect(1, "not_found");
 }
 
 #[test]
@@ -281,14 +484,35 @@ fn a_forecast_is_made_from_what_was_stored() {
     });
     let forecast = cluster.json(&["capacity", "forecast"]);
     let crossings = forecast["crossings"].as_array().unwrap();
-    let at: Vec<u64> = crossings.iter().map(|c| c["p50_ms"].as_u64().unwrap()).collect();
+    let at: Vec<u64> = crossings
+        .iter()
+        .map(|c| c["p50_ms"].as_u64().unwrap())
+        .collect();
     assert!(at.len() == 3 && at.is_sorted(), "{forecast}");
-    assert!(forecast["peers"]["in_90_days"].as_u64() > Some(0) || forecast["peers"]["in_90_days"].is_null());
+    assert!(
+        forecast["peers"]["in_90_days"].as_u64() > Some(0)
+            || forecast["peers"]["in_90_days"].is_null()
+    );
     let findings = cluster.json_any(&["health"]);
-    assert!(findings.as_array().unwrap().iter().any(|f| f["code"] == "CAPACITY_SOON"), "{findings}");
-    let summary = cluster.json(&["status"])["summary"].as_str().unwrap().to_string();
+    assert!(
+        findings
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|f| f["code"] == "CAPACITY_SOON"),
+        "{findings}"
+    );
+    let summary = cluster.json(&["status"])["summary"]
+        .as_str()
+        .unwrap()
+        .to_string();
     assert!(summary.contains("will reach 0.70 in 0 days"), "{summary}");
-    assert!(cluster.run(&["capacity", "forecast"]).to_lowercase().contains("expected (50%)"));
+    assert!(
+        cluster
+            .run(&["capacity", "forecast"])
+            .to_lowercase()
+            .contains("expected (50%)")
+    );
 }
 
 fn put_another(cluster: &Cluster, seed: &std::cell::Cell<u64>) {

@@ -30,13 +30,21 @@ fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
     let folder = Arc::new(RealDisk::open(disk.path().join("journal")).unwrap());
     let journal = Journal::open(folder, options(), |record| {
         let number = u64::from_le_bytes(record.meta.try_into().map_err(|_| "no number")?);
-        found.push((number, record.position.segment, record.payload_offset, record.payload_length));
+        found.push((
+            number,
+            record.position.segment,
+            record.payload_offset,
+            record.payload_length,
+        ));
         Ok(())
     })
     .unwrap();
     for &(number, segment, offset, length) in &found {
         let bytes = journal.read_vec(segment, offset, length as usize).unwrap();
-        assert!(bytes.iter().all(|&b| b == number as u8), "record {number} came back changed");
+        assert!(
+            bytes.iter().all(|&b| b == number as u8),
+            "record {number} came back changed"
+        );
     }
     (journal, found.into_iter().map(|f| f.0).collect())
 }
@@ -45,7 +53,12 @@ fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
 ///
 /// Later acknowledgements are ignored. A real power cut would deliver none, but the simulated one lets some
 /// in-flight syncs succeed while losing their data.
-fn write_until_it_fails(journal: &Journal, first: u64, disk: &LoopDisk, after: Duration) -> BTreeSet<u64> {
+fn write_until_it_fails(
+    journal: &Journal,
+    first: u64,
+    disk: &LoopDisk,
+    after: Duration,
+) -> BTreeSet<u64> {
     let acknowledged = Arc::new(Mutex::new(BTreeSet::new()));
     let powered = Arc::new(AtomicBool::new(true));
     let cut_at = Instant::now() + after;
@@ -58,7 +71,12 @@ fn write_until_it_fails(journal: &Journal, first: u64, disk: &LoopDisk, after: D
             cut = true;
         }
         // Some records are large enough to bypass the page cache.
-        let length = (number as usize * 7919) % 30_000 + if number.is_multiple_of(12) { 300_000 } else { 0 };
+        let length = (number as usize * 7919) % 30_000
+            + if number.is_multiple_of(12) {
+                300_000
+            } else {
+                0
+            };
         let payload = vec![vec![number as u8; length].into()];
         let record = Record {
             kind: 1,
@@ -96,13 +114,17 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         return;
     }
     let disk = LoopDisk::new(128);
-    let cuts = std::env::var("WMALL_CUTS").ok().and_then(|c| c.parse().ok()).unwrap_or(50u64);
+    let cuts = std::env::var("WMALL_CUTS")
+        .ok()
+        .and_then(|c| c.parse().ok())
+        .unwrap_or(50u64);
     let (mut first, mut total) = (0, 0);
     for cut in 0..cuts {
         let (journal, before) = open(&disk);
         // Start above every record number used so far.
         first = before.last().map_or(first, |n| n + 1).max(first) + 1_000;
-        let written = write_until_it_fails(&journal, first, &disk, Duration::from_millis(cut * 13 % 70));
+        let written =
+            write_until_it_fails(&journal, first, &disk, Duration::from_millis(cut * 13 % 70));
         let kept: BTreeSet<u64> = journal.segments().into_iter().collect();
         drop(journal);
         disk.restore();
@@ -112,7 +134,10 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         // Records in retired segments are gone on purpose, so check only this round's newest records.
         let newest = written.iter().rev().take(20);
         for n in newest {
-            assert!(after.contains(n), "cut {cut}: record {n} was acknowledged and is lost");
+            assert!(
+                after.contains(n),
+                "cut {cut}: record {n} was acknowledged and is lost"
+            );
         }
         total += written.len();
     }
@@ -129,22 +154,53 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     }
     let cluster = Cluster::up_with(&["--data", "3", "--disk-bytes", "256M"]);
     let nodes = cluster.nodes();
-    nodes.iter().for_each(|node| cluster.devnet("stop", node, &[]));
+    nodes
+        .iter()
+        .for_each(|node| cluster.devnet("stop", node, &[]));
     let disk = LoopDisk::new(1800);
     let (there, here) = (cluster.folder().join("nodes"), disk.path().join("nodes"));
-    assert!(std::process::Command::new("cp").arg("-a").args([&there, &here]).status().unwrap().success());
-    assert!(std::process::Command::new("sync").arg("-f").arg(&here).status().unwrap().success());
+    assert!(
+        std::process::Command::new("cp")
+            .arg("-a")
+            .args([&there, &here])
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert!(
+        std::process::Command::new("sync")
+            .arg("-f")
+            .arg(&here)
+            .status()
+            .unwrap()
+            .success()
+    );
     std::fs::remove_dir_all(&there).unwrap();
     std::os::unix::fs::symlink(&here, &there).unwrap();
     // A clean stop records the new directories in the databases.
     for verb in ["start", "stop", "start"] {
-        nodes.iter().for_each(|node| cluster.devnet(verb, node, &[]));
+        nodes
+            .iter()
+            .for_each(|node| cluster.devnet(verb, node, &[]));
     }
     cluster.run(&["bucket", "create", "b"]);
     // Every object moves soon after its upload, so the cuts interrupt moves too.
     cluster.run(&["pool", "create", "cold", "--scheme", "rs:2+1", "--pgs", "8"]);
-    cluster.run(&["bucket", "lifecycle", "set", "b", "cool", "--pool", "cold", "--rate", "500K"]);
-    let cuts = std::env::var("WMALL_CUTS").ok().and_then(|c| c.parse().ok()).map_or(4, |c: u64| c / 100);
+    cluster.run(&[
+        "bucket",
+        "lifecycle",
+        "set",
+        "b",
+        "cool",
+        "--pool",
+        "cold",
+        "--rate",
+        "500K",
+    ]);
+    let cuts = std::env::var("WMALL_CUTS")
+        .ok()
+        .and_then(|c| c.parse().ok())
+        .map_or(4, |c: u64| c / 100);
     let mut stored = Vec::new();
     for cut in 0..cuts {
         let mut putting: Vec<_> = (0..4u64)
@@ -152,7 +208,15 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
                 let content = bytes(cut * 10 + i, 200_000 + i as usize * 700_000);
                 let file = cluster.write(&format!("in-{i}"), &content);
                 let name = format!("b/{cut}-{i}");
-                let child = cluster.spawn(&["--timeout", "2s", "put", &file, &name, "--chunk-size", "256K"]);
+                let child = cluster.spawn(&[
+                    "--timeout",
+                    "2s",
+                    "put",
+                    &file,
+                    &name,
+                    "--chunk-size",
+                    "256K",
+                ]);
                 (name, content, child)
             })
             .collect();
@@ -164,7 +228,9 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             .map(|(_, _, child)| child.try_wait().unwrap().is_some_and(|s| s.success()))
             .collect();
         disk.cut();
-        nodes.iter().for_each(|node| cluster.devnet("kill", node, &[]));
+        nodes
+            .iter()
+            .for_each(|node| cluster.devnet("kill", node, &[]));
         for ((name, content, mut child), ended) in putting.into_iter().zip(ended) {
             if ended {
                 stored.push((name, content));
@@ -176,7 +242,9 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
         }
         disk.restore();
         assert_eq!(wmall_tests::reboot::mark_rebooted(&here), nodes.len());
-        nodes.iter().for_each(|node| cluster.devnet("start", node, &[]));
+        nodes
+            .iter()
+            .for_each(|node| cluster.devnet("start", node, &[]));
         assert!(
             ["metadata-1/data/view.broken", "data-1/disk-1/index.broken"]
                 .iter()
@@ -185,7 +253,15 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
         // Add one put that is not interrupted.
         let (name, content) = (format!("b/quiet-{cut}"), bytes(cut * 10 + 9, 300_000));
         let file = cluster.write("quiet", &content);
-        cluster.run(&["--timeout", "40s", "put", &file, &name, "--chunk-size", "256K"]);
+        cluster.run(&[
+            "--timeout",
+            "40s",
+            "put",
+            &file,
+            &name,
+            "--chunk-size",
+            "256K",
+        ]);
         stored.push((name, content));
         for (name, content) in &stored {
             cluster.assert_content(name, content);
@@ -197,7 +273,9 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     for (name, _) in &stored {
         cluster.run(&["verify", name, "--deep"]);
     }
-    nodes.iter().for_each(|node| cluster.devnet("kill", node, &[]));
+    nodes
+        .iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
 }
 
 /// A disk's file system is smaller than its configured size. When full, the disk rejects writes without being
@@ -208,7 +286,16 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     if !is_root() {
         return;
     }
-    let options = ["--metadata", "1", "--data", "3", "--disk-bytes", "1G", "--condemned-grace", "1s"];
+    let options = [
+        "--metadata",
+        "1",
+        "--data",
+        "3",
+        "--disk-bytes",
+        "1G",
+        "--condemned-grace",
+        "1s",
+    ];
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "8s"]].concat());
     let disk = LoopDisk::new(300);
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk-2"), 1 << 30);
@@ -218,13 +305,19 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     let (mut stored, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(120));
     while second(&cluster.json(&["status"]))["writable"] == true {
         assert!(Instant::now() < deadline, "the disk does not fill");
-        let (name, content) = (format!("b/{}", stored.len()), bytes(stored.len() as u64, 12 << 20));
+        let (name, content) = (
+            format!("b/{}", stored.len()),
+            bytes(stored.len() as u64, 12 << 20),
+        );
         let file = cluster.write("in", &content);
         cluster.put(&file, &[&name, "--chunk-size", "1M"]);
         stored.push((name, content));
     }
     let full = second(&cluster.json(&["status"]));
-    assert_eq!(full["failed"], false, "a full disk is no failed one: {full}");
+    assert_eq!(
+        full["failed"], false,
+        "a full disk is no failed one: {full}"
+    );
     assert!(full["pieces"].as_u64() > Some(20), "{full}");
     for (name, content) in &stored {
         cluster.assert_content(name, content);
@@ -233,13 +326,17 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     for (name, _) in &stored {
         cluster.run(&["rm", name, "--purge"]);
     }
-    cluster.wait_status("there is room again, and all is in its place", Duration::from_secs(150), |s| {
-        let disk = second(s);
-        disk["writable"] == true
-            && disk["failed"] == false
-            && s["tickets"] == 0
-            && s["chunks"]["warning"] == 0
-    });
+    cluster.wait_status(
+        "there is room again, and all is in its place",
+        Duration::from_secs(150),
+        |s| {
+            let disk = second(s);
+            disk["writable"] == true
+                && disk["failed"] == false
+                && s["tickets"] == 0
+                && s["chunks"]["warning"] == 0
+        },
+    );
     for (name, _) in &kept {
         cluster.run(&["verify", name, "--deep"]);
     }
@@ -266,19 +363,39 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
         assert!(Instant::now() < deadline, "the disk does not fail");
         let content = bytes(stored.len() as u64, 12 << 20);
         let file = cluster.write("in", &content);
-        stored.push((cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]), content));
+        stored.push((
+            cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]),
+            content,
+        ));
     }
     let status = cluster.json(&["status"]);
-    assert!(status["summary"].as_str().unwrap().contains("data-1/disk-2"), "{}", status["summary"]);
-    cluster.wait_status("it will have to be looked through", Duration::from_secs(20), |s| {
-        s["nodes"][0]["disks"][1]["dirty_groups"].as_u64() > Some(0)
-    });
-    assert!(status["chunks"]["warning"].as_u64().unwrap() > 0, "its pieces do not count: {status}");
+    assert!(
+        status["summary"]
+            .as_str()
+            .unwrap()
+            .contains("data-1/disk-2"),
+        "{}",
+        status["summary"]
+    );
+    cluster.wait_status(
+        "it will have to be looked through",
+        Duration::from_secs(20),
+        |s| s["nodes"][0]["disks"][1]["dirty_groups"].as_u64() > Some(0),
+    );
+    assert!(
+        status["chunks"]["warning"].as_u64().unwrap() > 0,
+        "its pieces do not count: {status}"
+    );
     // The cluster keeps working, including that node's other disk.
     let content = bytes(999, 12 << 20);
     let file = cluster.write("in", &content);
-    stored.push((cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]), content));
-    cluster.wait_status("tickets", Duration::from_secs(30), |s| s["tickets"].as_u64() > Some(0));
+    stored.push((
+        cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]),
+        content,
+    ));
+    cluster.wait_status("tickets", Duration::from_secs(30), |s| {
+        s["tickets"].as_u64() > Some(0)
+    });
     for (cid, content) in &stored {
         cluster.assert_content(cid, content);
     }
@@ -312,15 +429,22 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     let (content, volume) = (bytes(1, 100_000), LoopDisk::new(500));
     let file = cluster.write("in", &content);
     let put = |name: &str| cluster.run(&["put", &file, name]);
-    ["b/kept", "b/first", "b/second", "b/third"].iter().for_each(|name| drop(put(name)));
+    ["b/kept", "b/first", "b/second", "b/third"]
+        .iter()
+        .for_each(|name| drop(put(name)));
     cluster.devnet("stop", "metadata-1", &[]);
     let path = cluster.node_config("metadata-1");
     let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
     let before = path.with_file_name("data");
-    let copied =
-        std::process::Command::new("cp").arg("-a").args([&before, &volume.path().join("data")]).status();
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&before, &volume.path().join("data")])
+        .status();
     assert!(copied.unwrap().success());
-    config.insert("data_dir".into(), volume.path().join("data").display().to_string().into());
+    config.insert(
+        "data_dir".into(),
+        volume.path().join("data").display().to_string().into(),
+    );
     section(&mut config, "volume").insert("reserve_bytes".into(), "64MiB".into());
     std::fs::write(&path, config.to_string()).unwrap();
     cluster.devnet("start", "metadata-1", &[]);
@@ -337,18 +461,26 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     drop(filling);
     let names = |code: &str| {
         let findings = cluster.json_any(&["health"]);
-        findings.as_array().is_some_and(|all| all.iter().any(|finding| finding["code"] == code))
+        findings
+            .as_array()
+            .is_some_and(|all| all.iter().any(|finding| finding["code"] == code))
     };
     wait_until("health names it", LONG, || names("METADATA_FULL"));
-    cluster.fails(&["put", &file, "b/refused"]).expect(1, "cluster_full");
+    cluster
+        .fails(&["put", &file, "b/refused"])
+        .expect(1, "cluster_full");
     cluster.run(&["rm", "b/first", "--purge"]);
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
     cluster.run(&["rm", "b/second", "--purge"]);
     cluster.assert_content("b/kept", &content);
-    cluster.fails(&["put", &file, "b/refused"]).expect(1, "cluster_full");
+    cluster
+        .fails(&["put", &file, "b/refused"])
+        .expect(1, "cluster_full");
     std::fs::remove_file(&filler).unwrap();
-    wait_until("there is room again", LONG, || !names("METADATA_FULL") && !names("METADATA_VOLUME_LOW"));
+    wait_until("there is room again", LONG, || {
+        !names("METADATA_FULL") && !names("METADATA_VOLUME_LOW")
+    });
     put("b/fifth");
     assert_eq!(cluster.json(&["ls", "b"]).as_array().unwrap().len(), 4);
     cluster.devnet("kill", "metadata-1", &[]);
@@ -367,8 +499,16 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
         Err(rustix::io::Errno::OPNOTSUPP)
     );
     drop(probe);
-    let cluster =
-        Cluster::up_with(&["--metadata", "1", "--data", "1", "--scheme", "1x", "--disk-bytes", "256M"]);
+    let cluster = Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        "1",
+        "--scheme",
+        "1x",
+        "--disk-bytes",
+        "256M",
+    ]);
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk"), 256 << 20);
     let files = cluster.put_files(0..20, 10_000, &[]);
     cluster.devnet("kill", "data-1", &[]);
@@ -376,10 +516,25 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
     // Slots move to the new disk, and a piece that is still being moved counts as missing there.
     cluster.wait_status("the moves have finished", Duration::from_secs(120), |s| {
         let disk = &s["nodes"][0]["disks"][1];
-        let is_idle = ["moving", "waiting"].iter().all(|what| s["repair"][what] == 0);
+        let is_idle = ["moving", "waiting"]
+            .iter()
+            .all(|what| s["repair"][what] == 0);
         is_idle && disk["slots"].as_u64() > Some(400) && disk["dirty_groups"] == 0
     });
     cluster.assert_deep(&files);
-    assert!(disk.path().join("disk/segments").read_dir().unwrap().count() > 0, "the disk holds pieces");
-    assert!(std::fs::metadata(disk.path().join("disk/ballast")).unwrap().len() > 0);
+    assert!(
+        disk.path()
+            .join("disk/segments")
+            .read_dir()
+            .unwrap()
+            .count()
+            > 0,
+        "the disk holds pieces"
+    );
+    assert!(
+        std::fs::metadata(disk.path().join("disk/ballast"))
+            .unwrap()
+            .len()
+            > 0
+    );
 }

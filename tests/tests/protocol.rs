@@ -9,12 +9,14 @@ use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::health::health;
 use wmall_proto::ids::to_hex;
 use wmall_proto::rpc::{
-    Ack, AttestRequest, CallKind, CheckRequest, DataRequest, DiskHeartbeat, DiskRegistration, Heartbeat,
-    MetadataRequest, PieceCheck, PutRequest, ReadRequest, RegisteredDisk, Registration, Request, Response,
+    Ack, AttestRequest, CallKind, CheckRequest, DataRequest, DiskHeartbeat, DiskRegistration,
+    Heartbeat, MetadataRequest, PieceCheck, PutRequest, ReadRequest, RegisteredDisk, Registration,
+    Request, Response,
 };
 use wmall_proto::status::ProcessFacts;
 use wmall_proto::{
-    ChunkId, DiskId, ErrorCode, Incarnation, NodeName, PoolId, Release, Role, RpcError, UploadId, codec,
+    ChunkId, DiskId, ErrorCode, Incarnation, NodeName, PoolId, Release, Role, RpcError, UploadId,
+    codec,
 };
 use wmall_tests::calls;
 use wmall_transport::{Endpoint, Identity, Issuer, Target};
@@ -29,12 +31,22 @@ struct Fixture {
 
 async fn fixture() -> Fixture {
     let folder = tempfile::tempdir().unwrap();
-    let mut options = UpOptions { metadata: 1, data: 3, ..UpOptions::default() };
+    let mut options = UpOptions {
+        metadata: 1,
+        data: 3,
+        ..UpOptions::default()
+    };
     // These tests read pieces that belong to no file, for which there are no grants.
     options.settings.first_feature_level = Some(wmall_proto::release::GRANTS - 1);
-    let cluster = InProcess::up(&folder.path().join("net"), &options).await.unwrap();
+    let cluster = InProcess::up(&folder.path().join("net"), &options)
+        .await
+        .unwrap();
     let store = cluster.connect().await.unwrap();
-    Fixture { _folder: folder, cluster, store }
+    Fixture {
+        _folder: folder,
+        cluster,
+        store,
+    }
 }
 
 impl Fixture {
@@ -69,7 +81,14 @@ fn put_request(chunk: ChunkId, length: u32, row_version: u64) -> PutRequest {
 
 /// Returns a request for a chunk's whole piece, from any disk of the node.
 fn whole(chunk: ChunkId) -> ReadRequest {
-    ReadRequest { pool: PoolId(1), chunk, disk: None, slot: None, offset: 0, length: u32::MAX }
+    ReadRequest {
+        pool: PoolId(1),
+        chunk,
+        disk: None,
+        slot: None,
+        offset: 0,
+        length: u32::MAX,
+    }
 }
 
 async fn put(
@@ -78,7 +97,9 @@ async fn put(
     request: PutRequest,
     bytes: &[u8],
 ) -> Result<Response, RpcError> {
-    let mut call = endpoint.open(target, &DataRequest::Put(request).into(), TIMEOUT).await?;
+    let mut call = endpoint
+        .open(target, &DataRequest::Put(request).into(), TIMEOUT)
+        .await?;
     let _ = call.write(bytes.to_vec().into()).await;
     Ok(call.finish().await?.response)
 }
@@ -91,28 +112,83 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     let (chunk, length) = (ChunkId::of(&content), content.len() as u32);
     let (target, version) = fixture.primary(&chunk);
     let code = |answer: Result<Response, RpcError>| answer.map(|_| ()).map_err(|e| e.code);
-    let stale = put(&client, &target, put_request(chunk, length, version - 1), &content).await;
+    let stale = put(
+        &client,
+        &target,
+        put_request(chunk, length, version - 1),
+        &content,
+    )
+    .await;
     assert_eq!(code(stale), Err(ErrorCode::StaleRow));
-    let future = put(&client, &target, put_request(chunk, length, version + 1), &content).await;
+    let future = put(
+        &client,
+        &target,
+        put_request(chunk, length, version + 1),
+        &content,
+    )
+    .await;
     assert_eq!(code(future), Err(ErrorCode::StaleRow));
-    let wrong = put(&client, &target, put_request(chunk, length, version), &vec![1; content.len()]).await;
+    let wrong = put(
+        &client,
+        &target,
+        put_request(chunk, length, version),
+        &vec![1; content.len()],
+    )
+    .await;
     assert_eq!(code(wrong), Err(ErrorCode::HashMismatch));
-    let short = put(&client, &target, put_request(chunk, length, version), &content[1..]).await;
+    let short = put(
+        &client,
+        &target,
+        put_request(chunk, length, version),
+        &content[1..],
+    )
+    .await;
     assert_eq!(code(short), Err(ErrorCode::BadRequest));
-    let long = put(&client, &target, put_request(chunk, length - 1, version), &content).await;
+    let long = put(
+        &client,
+        &target,
+        put_request(chunk, length - 1, version),
+        &content,
+    )
+    .await;
     assert_eq!(code(long), Err(ErrorCode::BadRequest));
-    let huge = put(&client, &target, put_request(chunk, u32::MAX, version), &content).await;
+    let huge = put(
+        &client,
+        &target,
+        put_request(chunk, u32::MAX, version),
+        &content,
+    )
+    .await;
     assert_eq!(code(huge), Err(ErrorCode::OutOfBounds));
     let mut elsewhere = put_request(chunk, length, version);
     elsewhere.slot = 1;
-    assert_eq!(code(put(&client, &target, elsewhere, &content).await), Err(ErrorCode::StaleRow));
+    assert_eq!(
+        code(put(&client, &target, elsewhere, &content).await),
+        Err(ErrorCode::StaleRow)
+    );
     let read = DataRequest::ReadPiece(whole(chunk)).into();
     let refused = client.call(&target, &read, TIMEOUT).await;
-    assert_eq!(code(refused), Err(ErrorCode::NotFound), "nothing was kept of all that");
-    let right = put(&client, &target, put_request(chunk, length, version), &content).await;
+    assert_eq!(
+        code(refused),
+        Err(ErrorCode::NotFound),
+        "nothing was kept of all that"
+    );
+    let right = put(
+        &client,
+        &target,
+        put_request(chunk, length, version),
+        &content,
+    )
+    .await;
     assert!(matches!(right, Ok(Response::Put(outcome)) if outcome.receipts.len() == 1));
-    let read = ReadRequest { offset: length + 1, length: 1, ..whole(chunk) };
-    let beyond = client.call(&target, &DataRequest::ReadPiece(read).into(), TIMEOUT).await;
+    let read = ReadRequest {
+        offset: length + 1,
+        length: 1,
+        ..whole(chunk)
+    };
+    let beyond = client
+        .call(&target, &DataRequest::ReadPiece(read).into(), TIMEOUT)
+        .await;
     assert_eq!(code(beyond), Err(ErrorCode::RangeOutOfBounds));
     fixture.cluster.down().await;
 }
@@ -123,8 +199,15 @@ async fn data_nodes_take_only_what_is_what_it_says() {
 async fn a_piece_is_asked_of_one_disk() {
     let fixture = fixture().await;
     let content = b"on one disk and no other".repeat(100);
-    let options = PutOptions { ack: Ack::All, ..PutOptions::default() };
-    fixture.store.put(&mut content.as_slice(), &options).await.unwrap();
+    let options = PutOptions {
+        ack: Ack::All,
+        ..PutOptions::default()
+    };
+    fixture
+        .store
+        .put(&mut content.as_slice(), &options)
+        .await
+        .unwrap();
     let chunk = ChunkId::of(&content);
     let (target, _) = fixture.primary(&chunk);
     let topology = fixture.store.topology();
@@ -132,26 +215,57 @@ async fn a_piece_is_asked_of_one_disk() {
     let client = fixture.endpoint("identities/client");
     let pool = PoolId(1);
     let calls = |disk: DiskId| {
-        let attest = AttestRequest { disk, slot: 2, pool, chunk, nonce: [5; 16] };
-        let check = CheckRequest { pool, chunk, disk: Some(disk), slot: None, digest: None };
-        let read = ReadRequest { disk: Some(disk), ..whole(chunk) };
-        [DataRequest::Attest(attest), DataRequest::CheckPiece(check), DataRequest::ReadPiece(read)]
-            .map(Request::from)
+        let attest = AttestRequest {
+            disk,
+            slot: 2,
+            pool,
+            chunk,
+            nonce: [5; 16],
+        };
+        let check = CheckRequest {
+            pool,
+            chunk,
+            disk: Some(disk),
+            slot: None,
+            digest: None,
+        };
+        let read = ReadRequest {
+            disk: Some(disk),
+            ..whole(chunk)
+        };
+        [
+            DataRequest::Attest(attest),
+            DataRequest::CheckPiece(check),
+            DataRequest::ReadPiece(read),
+        ]
+        .map(Request::from)
     };
     let calls_of = calls(row.slots[0]);
-    let [attest, check, read] = calls_of.each_ref().map(|call| client.call(&target, call, TIMEOUT));
-    let Ok(Response::Attested(signed)) = attest.await else { panic!("it has it") };
+    let [attest, check, read] = calls_of
+        .each_ref()
+        .map(|call| client.call(&target, call, TIMEOUT));
+    let Ok(Response::Attested(signed)) = attest.await else {
+        panic!("it has it")
+    };
     assert_eq!(
         (signed.attestation.disk, signed.attestation.slot),
         (row.slots[0], 2),
         "a copy is as good in any"
     );
-    assert!(matches!(check.await, Ok(Response::Checked(PieceCheck::Good))));
+    assert!(matches!(
+        check.await,
+        Ok(Response::Checked(PieceCheck::Good))
+    ));
     assert!(matches!(read.await, Ok(Response::Piece { .. })));
     let calls_of = calls(row.slots[1]);
-    let [attest, check, read] = calls_of.each_ref().map(|call| client.call(&target, call, TIMEOUT));
+    let [attest, check, read] = calls_of
+        .each_ref()
+        .map(|call| client.call(&target, call, TIMEOUT));
     assert_eq!(attest.await.map_err(|e| e.code), Err(ErrorCode::NotFound));
-    assert!(matches!(check.await, Ok(Response::Checked(PieceCheck::Absent))));
+    assert!(matches!(
+        check.await,
+        Ok(Response::Checked(PieceCheck::Absent))
+    ));
     assert_eq!(read.await.map_err(|e| e.code), Err(ErrorCode::NotFound));
     fixture.cluster.down().await;
 }
@@ -162,8 +276,16 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
     let (name, scheme) = ("rs".parse().unwrap(), "rs:2+1".parse().unwrap());
     fixture.store.create_pool(name, scheme, 0).await.unwrap();
     let content = b"a chunk of two halves and a sum.".repeat(64);
-    let options = PutOptions { scheme: Some(scheme), ack: Ack::All, ..PutOptions::default() };
-    let put_before = fixture.store.put(&mut content.as_slice(), &options).await.unwrap();
+    let options = PutOptions {
+        scheme: Some(scheme),
+        ack: Ack::All,
+        ..PutOptions::default()
+    };
+    let put_before = fixture
+        .store
+        .put(&mut content.as_slice(), &options)
+        .await
+        .unwrap();
     let chunk = ChunkId::of(&content);
     let topology = fixture.store.topology();
     let pool = topology.pool_named(&"rs".parse().unwrap()).unwrap().id;
@@ -172,18 +294,48 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
     let target = Target::data(&node.name, &node.address);
     let forged = vec![7u8; content.len() / 2];
     let digest = *blake3::hash(&forged).as_bytes();
-    let shard = Some(wmall_proto::chunk::Shard { digest, chunk_length: content.len() as u32 });
-    let request = |shard| PutRequest { pool, shard, ..put_request(chunk, forged.len() as u32, row.version) };
+    let shard = Some(wmall_proto::chunk::Shard {
+        digest,
+        chunk_length: content.len() as u32,
+    });
+    let request = |shard| PutRequest {
+        pool,
+        shard,
+        ..put_request(chunk, forged.len() as u32, row.version)
+    };
     let code = |answer: Result<Response, RpcError>| answer.map(|_| ()).map_err(|e| e.code);
     let client = fixture.endpoint("identities/client");
-    assert_eq!(code(put(&client, &target, request(shard), &forged).await), Err(ErrorCode::Denied));
-    let other = topology.nodes.values().find(|n| n.name != node.name).unwrap();
+    assert_eq!(
+        code(put(&client, &target, request(shard), &forged).await),
+        Err(ErrorCode::Denied)
+    );
+    let other = topology
+        .nodes
+        .values()
+        .find(|n| n.name != node.name)
+        .unwrap();
     let data = fixture.endpoint(&format!("nodes/{}/identity", other.name));
-    assert_eq!(code(put(&data, &target, request(None), &forged).await), Err(ErrorCode::BadRequest));
-    assert_eq!(code(put(&data, &target, request(shard), &forged).await), Err(ErrorCode::BadReceipt));
-    let odd = shard.map(|s| wmall_proto::chunk::Shard { chunk_length: s.chunk_length + 9, ..s });
-    assert_eq!(code(put(&data, &target, request(odd), &forged).await), Err(ErrorCode::BadRequest));
-    let report = fixture.store.verify(&wmall_client::Source::File(put_before.id), true, None).await.unwrap();
+    assert_eq!(
+        code(put(&data, &target, request(None), &forged).await),
+        Err(ErrorCode::BadRequest)
+    );
+    assert_eq!(
+        code(put(&data, &target, request(shard), &forged).await),
+        Err(ErrorCode::BadReceipt)
+    );
+    let odd = shard.map(|s| wmall_proto::chunk::Shard {
+        chunk_length: s.chunk_length + 9,
+        ..s
+    });
+    assert_eq!(
+        code(put(&data, &target, request(odd), &forged).await),
+        Err(ErrorCode::BadRequest)
+    );
+    let report = fixture
+        .store
+        .verify(&wmall_client::Source::File(put_before.id), true, None)
+        .await
+        .unwrap();
     assert!(report.is_good() && report.pieces_absent == 0, "{report:?}");
     fixture.cluster.down().await;
 }
@@ -199,23 +351,43 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     let issuer = Issuer::load(&root.join("ca")).unwrap();
     // Act as the node that owns the disk.
     let folder = root.join("listing");
-    issuer.issue(&folder, Role::Data, &disk.node, Duration::from_secs(600)).unwrap();
+    issuer
+        .issue(&folder, Role::Data, &disk.node, Duration::from_secs(600))
+        .unwrap();
     let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
     let client = ClientConfig::load(&fixture.cluster.layout().client()).unwrap();
     let metadata = &client.metadata[0];
-    let target =
-        Target { role: Role::Metadata, node: metadata.name.clone(), address: metadata.address.clone() };
-    let list = MetadataRequest::ListMissing { disk: disk.id, groups: vec![], exclude: vec![], after: None };
-    let Ok(Response::Missing { epoch, as_of, .. }) = endpoint.call(&target, &list.into(), TIMEOUT).await
+    let target = Target {
+        role: Role::Metadata,
+        node: metadata.name.clone(),
+        address: metadata.address.clone(),
+    };
+    let list = MetadataRequest::ListMissing {
+        disk: disk.id,
+        groups: vec![],
+        exclude: vec![],
+        after: None,
+    };
+    let Ok(Response::Missing { epoch, as_of, .. }) =
+        endpoint.call(&target, &list.into(), TIMEOUT).await
     else {
         panic!("it may ask for its own");
     };
     let close = |epoch| {
         let (disk, receipts, clean) = (disk.id, vec![], vec![]);
-        Request::from(MetadataRequest::CloseTickets { disk, receipts, clean, as_of, epoch })
+        Request::from(MetadataRequest::CloseTickets {
+            disk,
+            receipts,
+            clean,
+            as_of,
+            epoch,
+        })
     };
     let other = endpoint.call(&target, &close(epoch + 1), TIMEOUT).await;
-    assert_eq!(other.map_err(|e| e.code), Err(ErrorCode::PreconditionFailed));
+    assert_eq!(
+        other.map_err(|e| e.code),
+        Err(ErrorCode::PreconditionFailed)
+    );
     let own = endpoint.call(&target, &close(epoch), TIMEOUT).await;
     assert!(own.is_ok(), "{own:?}");
     endpoint.close().await;
@@ -236,12 +408,18 @@ fn the_bytes_of_calls_and_answers_stay_as_they_are() {
     for answer in calls::an_answer_of_each() {
         let bytes = codec::encode(&answer);
         let name = format!("{answer:?}");
-        let name = name.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+        let name = name
+            .split(|c: char| !c.is_alphanumeric())
+            .next()
+            .unwrap_or_default();
         lines += &format!("answer {name} {}\n", to_hex(&bytes));
         assert_eq!(codec::decode::<Response>(&bytes), Ok(answer));
     }
     let known = include_str!("../data/wire.txt");
-    assert!(lines == known, "tests/data/wire.txt has other bytes than these:\n{lines}");
+    assert!(
+        lines == known,
+        "tests/data/wire.txt has other bytes than these:\n{lines}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -255,18 +433,25 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
     let metadata = &client.metadata[0];
     let nodes = [
         Target::data(&data.name, &data.address),
-        Target { role: Role::Metadata, node: metadata.name.clone(), address: metadata.address.clone() },
+        Target {
+            role: Role::Metadata,
+            node: metadata.name.clone(),
+            address: metadata.address.clone(),
+        },
     ];
     for &role in Role::EVERY {
         // Use a new name, to test what any principal with this role may do, not what a particular node may.
         let folder = root.join(format!("matrix-{role}"));
         let name = NodeName::new("matrix").unwrap();
-        issuer.issue(&folder, role, &name, Duration::from_secs(600)).unwrap();
+        issuer
+            .issue(&folder, role, &name, Duration::from_secs(600))
+            .unwrap();
         let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
         for target in &nodes {
             for request in calls::one_of_each(wmall_runtime::clock::now_ms()) {
                 let answer = endpoint.call(target, &request, TIMEOUT).await;
-                let by_role = |e: &RpcError| e.code == ErrorCode::Denied && e.reason.contains("may not call");
+                let by_role =
+                    |e: &RpcError| e.code == ErrorCode::Denied && e.reason.contains("may not call");
                 let denied = answer.as_ref().err().is_some_and(by_role);
                 let kind = request.kind();
                 let case = format!("{role} calls {} of {}", kind.as_str(), target.node);
@@ -277,8 +462,11 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
                 assert_ne!(code, Some(ErrorCode::Internal), "{case}: {answer:?}");
                 assert_ne!(code, Some(ErrorCode::Unreachable), "{case}: {answer:?}");
                 if role == Role::Data && matches!(kind, CallKind::Register | CallKind::Heartbeat) {
-                    let expected =
-                        if *target == nodes[1] { ErrorCode::Denied } else { ErrorCode::BadRequest };
+                    let expected = if *target == nodes[1] {
+                        ErrorCode::Denied
+                    } else {
+                        ErrorCode::BadRequest
+                    };
                     assert_eq!(code, Some(expected), "{case}: {answer:?}");
                 }
             }
@@ -288,12 +476,24 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
     // The client rejects a node whose certificate has a different name than expected.
     let client = fixture.endpoint("identities/client");
     let data_9 = NodeName::new("data-9").unwrap();
-    let wrong = Target { role: Role::Data, node: data_9, address: data.address.clone() };
-    let answer = client.call(&wrong, &MetadataRequest::Status.into(), TIMEOUT).await;
+    let wrong = Target {
+        role: Role::Data,
+        node: data_9,
+        address: data.address.clone(),
+    };
+    let answer = client
+        .call(&wrong, &MetadataRequest::Status.into(), TIMEOUT)
+        .await;
     assert_eq!(answer.unwrap_err().code, ErrorCode::Denied);
     // It also rejects a node with the right name but the wrong role.
-    let disguised = Target { role: Role::Metadata, node: data.name.clone(), address: data.address.clone() };
-    let answer = client.call(&disguised, &MetadataRequest::Status.into(), TIMEOUT).await;
+    let disguised = Target {
+        role: Role::Metadata,
+        node: data.name.clone(),
+        address: data.address.clone(),
+    };
+    let answer = client
+        .call(&disguised, &MetadataRequest::Status.into(), TIMEOUT)
+        .await;
     assert_eq!(answer.unwrap_err().code, ErrorCode::Denied);
     fixture.cluster.down().await;
 }
@@ -303,14 +503,22 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
 async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() {
     let fixture = fixture().await;
     let root = fixture.cluster.layout().root().to_path_buf();
-    let (issuer, name) = (Issuer::load(&root.join("ca")).unwrap(), NodeName::new("hostile").unwrap());
+    let (issuer, name) = (
+        Issuer::load(&root.join("ca")).unwrap(),
+        NodeName::new("hostile").unwrap(),
+    );
     let folder = root.join("hostile");
-    issuer.issue(&folder, Role::Data, &name, Duration::from_secs(600)).unwrap();
+    issuer
+        .issue(&folder, Role::Data, &name, Duration::from_secs(600))
+        .unwrap();
     let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
     let client = ClientConfig::load(&fixture.cluster.layout().client()).unwrap();
     let metadata = &client.metadata[0];
-    let leader =
-        Target { role: Role::Metadata, node: metadata.name.clone(), address: metadata.address.clone() };
+    let leader = Target {
+        role: Role::Metadata,
+        node: metadata.name.clone(),
+        address: metadata.address.clone(),
+    };
     let mut registered = Vec::new();
     let mut refused = 0;
     for round in 0..8u8 {
@@ -331,7 +539,14 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
             release: Release::own(),
             disks: (0..16).map(disk).collect(),
         };
-        match endpoint.call(&leader, &MetadataRequest::Register(registration).into(), TIMEOUT).await {
+        match endpoint
+            .call(
+                &leader,
+                &MetadataRequest::Register(registration).into(),
+                TIMEOUT,
+            )
+            .await
+        {
             Ok(Response::Registered(disks)) => registered.extend(disks),
             Err(error) => {
                 assert_eq!(error.code, ErrorCode::OutOfBounds, "{error:?}");
@@ -340,7 +555,11 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
             other => panic!("{other:?}"),
         }
     }
-    assert_eq!((registered.len(), refused), (64, 4), "as many disks as a node may have");
+    assert_eq!(
+        (registered.len(), refused),
+        (64, 4),
+        "as many disks as a node may have"
+    );
     let full = |disk: &RegisteredDisk| DiskHeartbeat {
         disk: disk.id,
         incarnation: Incarnation([0; 16]),
@@ -368,16 +587,33 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
         feed: u64::MAX,
         feed_epoch: 0,
     };
-    endpoint.call(&leader, &MetadataRequest::Heartbeat(heartbeat).into(), TIMEOUT).await.unwrap();
+    endpoint
+        .call(
+            &leader,
+            &MetadataRequest::Heartbeat(heartbeat).into(),
+            TIMEOUT,
+        )
+        .await
+        .unwrap();
     let status = fixture.store.status().await.unwrap();
     assert_eq!(status.capacity.level, CapacityLevel::Safe);
     let hostile = status.nodes.iter().find(|n| n.name == name).unwrap();
     let weight: u32 = hostile.disks.iter().map(|d| d.weight).sum();
-    assert!(weight <= 300, "three times what others have, and not {weight}");
+    assert!(
+        weight <= 300,
+        "three times what others have, and not {weight}"
+    );
     assert!(hostile.waiting_zone.is_some());
-    assert!(health(&status).iter().any(|finding| finding.code == "LAYOUT_WAITING"));
+    assert!(
+        health(&status)
+            .iter()
+            .any(|finding| finding.code == "LAYOUT_WAITING")
+    );
     let content = wmall_tests::bytes(5, 3 << 20);
-    let put = fixture.store.put(&mut content.as_slice(), &PutOptions::default()).await;
+    let put = fixture
+        .store
+        .put(&mut content.as_slice(), &PutOptions::default())
+        .await;
     assert!(put.is_ok(), "{put:?}");
     endpoint.close().await;
     fixture.cluster.down().await;
@@ -393,13 +629,25 @@ async fn a_dropped_put_leaves_no_file_and_the_next_one_goes_well() {
         let put = fixture.store.put(&mut reader, &options);
         let cut = tokio::time::timeout(Duration::from_millis(ms), put).await;
         if cut.is_err() {
-            assert_eq!(fixture.store.status().await.unwrap().files, 0, "cut after {ms} ms");
+            assert_eq!(
+                fixture.store.status().await.unwrap().files,
+                0,
+                "cut after {ms} ms"
+            );
         } else {
             break;
         }
     }
-    let summary = fixture.store.put(&mut content.as_slice(), &PutOptions::default()).await.unwrap();
-    let report = fixture.store.verify(&wmall_client::Source::File(summary.id), true, None).await.unwrap();
+    let summary = fixture
+        .store
+        .put(&mut content.as_slice(), &PutOptions::default())
+        .await
+        .unwrap();
+    let report = fixture
+        .store
+        .verify(&wmall_client::Source::File(summary.id), true, None)
+        .await
+        .unwrap();
     assert!(report.is_good(), "{report:?}");
     fixture.cluster.down().await;
 }

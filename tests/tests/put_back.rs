@@ -30,13 +30,22 @@ struct Node {
 impl Node {
     /// Runs a node from this configuration, with its output in the file named `log`.
     fn run(cluster: &Cluster, config: &str, log: &str) -> Self {
-        let role = if config.ends_with("metadata-node.toml") { "metadata-node" } else { "data-node" };
+        let role = if config.ends_with("metadata-node.toml") {
+            "metadata-node"
+        } else {
+            "data-node"
+        };
         let log = PathBuf::from(cluster.path(log));
         let out = fs::File::create(&log).unwrap();
         let mut command = Command::new(binary());
-        command.args(["--config", config, role, "run"]).stdin(Stdio::null());
+        command
+            .args(["--config", config, role, "run"])
+            .stdin(Stdio::null());
         command.stdout(out.try_clone().unwrap()).stderr(out);
-        Self { child: command.spawn().unwrap(), log }
+        Self {
+            child: command.spawn().unwrap(),
+            log,
+        }
     }
 
     fn said(&self) -> String {
@@ -45,9 +54,15 @@ impl Node {
 
     /// Waits for the node to exit, and returns its exit code and output.
     fn ends(mut self) -> Failed {
-        wait_until("the node ends by itself", LONG, || self.child.try_wait().unwrap().is_some());
+        wait_until("the node ends by itself", LONG, || {
+            self.child.try_wait().unwrap().is_some()
+        });
         let exit = self.child.wait().unwrap().code().unwrap_or(-1);
-        Failed { exit, stdout: String::new(), stderr: self.said() }
+        Failed {
+            exit,
+            stdout: String::new(),
+            stderr: self.said(),
+        }
     }
 }
 
@@ -74,7 +89,14 @@ fn others_than(member: &str) -> [&'static str; 2] {
 
 /// Copies a directory recursively.
 fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 /// Replaces `folder` with a copy of `older`.
@@ -110,7 +132,9 @@ fn wait_for_all_at(cluster: &Cluster, member: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status("the member has all there is", LONG, |s| {
         let members = s["members"].as_array().unwrap();
-        members.iter().any(|m| m["name"] == member && m["matched"].as_u64() >= Some(reached))
+        members
+            .iter()
+            .any(|m| m["name"] == member && m["matched"].as_u64() >= Some(reached))
     });
 }
 
@@ -144,29 +168,54 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
     let init = ["--config", &config, "metadata-node", "init"];
     let refused = wmall_fails(&init);
     refused.expect(5, "unsafe");
-    for part in [knows.as_str(), "is already running in a cluster", "wmall meta member rm"] {
-        assert!(refused.stderr.contains(part), "{part:?} is not in {}", refused.stderr);
+    for part in [
+        knows.as_str(),
+        "is already running in a cluster",
+        "wmall meta member rm",
+    ] {
+        assert!(
+            refused.stderr.contains(part),
+            "{part:?} is not in {}",
+            refused.stderr
+        );
     }
     assert_eq!(all_of(&data), BTreeMap::new());
     // With no member running, `init` cannot detect the problem and succeeds. It is detected once a member
     // starts.
     cluster.devnet("kill", &knows, &[]);
     let made = wmall(&init);
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    assert!(
+        made.status.success(),
+        "{}",
+        String::from_utf8_lossy(&made.stderr)
+    );
     let forgetful = Node::run(&cluster, &config, "forgetful.log");
     cluster.devnet("start", absent, &[]);
     let ended = forgetful.ends();
     assert!(
-        ended.expect(5, "unsafe").stderr.contains("this data directory was recreated"),
+        ended
+            .expect(5, "unsafe")
+            .stderr
+            .contains("this data directory was recreated"),
         "{}",
         ended.stderr
     );
-    assert_eq!(cluster.metric(absent, "wmall_raft_leader"), 0, "one of three leads");
+    assert_eq!(
+        cluster.metric(absent, "wmall_raft_leader"),
+        0,
+        "one of three leads"
+    );
     let alone = cluster.fails(&["--timeout", "3s", "get", "b/kept", "-O", "-"]);
-    assert!(!alone.stderr.contains("error[not_found]"), "what was acknowledged is denied: {}", alone.stderr);
+    assert!(
+        !alone.stderr.contains("error[not_found]"),
+        "what was acknowledged is denied: {}",
+        alone.stderr
+    );
     cluster.devnet("start", &knows, &[]);
     cluster.assert_content("b/kept", &content);
-    Node::run(&cluster, &config, "again.log").ends().expect(5, "unsafe");
+    Node::run(&cluster, &config, "again.log")
+        .ends()
+        .expect(5, "unsafe");
     // With a new ID it is an ordinary member, and forms a quorum with the one that was absent.
     cluster.devnet("start", forgets, &["--wipe"]);
     cluster.devnet("kill", &knows, &[]);
@@ -181,7 +230,10 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     cluster.run(&["bucket", "create", "b"]);
     let leader = cluster.leader();
     let [member, other] = others_than(&leader);
-    let (data, older) = (data_of(&cluster, member), PathBuf::from(cluster.path("older")));
+    let (data, older) = (
+        data_of(&cluster, member),
+        PathBuf::from(cluster.path("older")),
+    );
     wait_for_all_at(&cluster, member);
     cluster.devnet("stop", member, &[]);
     copy(&data, &older);
@@ -192,9 +244,16 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     put_back(&older, &data);
     let ended = Node::run(&cluster, &config_of(&cluster, member), "older.log").ends();
     ended.expect(5, "unsafe");
-    for part in ["the local Raft log ends at entry", "this member acknowledged entry", "wmall meta member rm"]
-    {
-        assert!(ended.stderr.contains(part), "{part:?} is not in {}", ended.stderr);
+    for part in [
+        "the local Raft log ends at entry",
+        "this member acknowledged entry",
+        "wmall meta member rm",
+    ] {
+        assert!(
+            ended.stderr.contains(part),
+            "{part:?} is not in {}",
+            ended.stderr
+        );
     }
     files.extend(cluster.put_files(3..4, 300_000, &[]));
     cluster.assert_deep(&files);
@@ -215,10 +274,19 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
     let [member, _] = others_than(&leader);
     cluster.devnet("stop", member, &[]);
     let (config, data) = (config_of(&cluster, member), data_of(&cluster, member));
-    let restore = ["--config", &config, "meta", "snapshot", "restore", &snapshot];
+    let restore = [
+        "--config", &config, "meta", "snapshot", "restore", &snapshot,
+    ];
     let before = all_of(&data);
     let refused = wmall_fails(&restore);
-    assert!(refused.expect(5, "unsafe").stderr.contains("stop every member first"), "{}", refused.stderr);
+    assert!(
+        refused
+            .expect(5, "unsafe")
+            .stderr
+            .contains("stop every member first"),
+        "{}",
+        refused.stderr
+    );
     assert_eq!(all_of(&data), before);
     let aside = data.with_extension("aside");
     fs::rename(&data, &aside).unwrap();
@@ -234,13 +302,20 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
 
 /// Commits `entries` Raft log entries, one at a time.
 fn agree_on(cluster: &Cluster, entries: u64) {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let store = Client::connect(&config).await.unwrap();
         let bucket = BucketName::new("b").unwrap();
         for _ in 0..entries {
-            store.change_bucket(bucket.clone(), BucketChange::default()).await.unwrap();
+            store
+                .change_bucket(bucket.clone(), BucketChange::default())
+                .await
+                .unwrap();
         }
         store.close().await;
     });
@@ -265,10 +340,16 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
     let members = ["metadata-1", "metadata-2"];
     agree_on(&cluster, 2400);
     for member in members {
-        cluster.reconfigure(member, |config| drop(config.insert("snapshot_entries".into(), 1000.into())));
-        wmall_tests::wait_until("a snapshot", LONG, || newest_snapshot(&cluster, member) > LOG_TAIL);
-        let path = data_of(&cluster, member)
-            .join(format!("snapshots/{:020}.snap", newest_snapshot(&cluster, member)));
+        cluster.reconfigure(member, |config| {
+            drop(config.insert("snapshot_entries".into(), 1000.into()))
+        });
+        wmall_tests::wait_until("a snapshot", LONG, || {
+            newest_snapshot(&cluster, member) > LOG_TAIL
+        });
+        let path = data_of(&cluster, member).join(format!(
+            "snapshots/{:020}.snap",
+            newest_snapshot(&cluster, member)
+        ));
         let mut stored = fs::read(&path).unwrap();
         stored[100] ^= 1;
         fs::write(path, stored).unwrap();
@@ -279,7 +360,11 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
         wait_for_all_at(&cluster, "metadata-3");
         newest_snapshot(&cluster, "metadata-3") > LOG_TAIL
     });
-    assert!(members.iter().any(|member| data_of(&cluster, member).join("snapshots/damaged").exists()));
+    assert!(
+        members
+            .iter()
+            .any(|member| data_of(&cluster, member).join("snapshots/damaged").exists())
+    );
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.assert_deep(&files);
 }
@@ -316,9 +401,10 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     fs::remove_dir_all(data.join("view")).unwrap();
     cluster.devnet("start", member, &[]);
     let log = log_of(&cluster, member);
-    for part in
-        ["no local snapshot covers the purged part of the Raft log", "received a snapshot from the leader"]
-    {
+    for part in [
+        "no local snapshot covers the purged part of the Raft log",
+        "received a snapshot from the leader",
+    ] {
         assert!(log.contains(part), "{part:?} is not in {log}");
     }
     // It votes, forming a majority with one other member. Then it must become the leader, since the only
@@ -329,7 +415,11 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     cluster.devnet("kill", other, &[]);
     cluster.devnet("start", behind, &[]);
     cluster.wait_status("the member leads", LONG, |s| {
-        s["members"].as_array().unwrap().iter().any(|m| m["name"] == member && m["leader"] == true)
+        s["members"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|m| m["name"] == member && m["leader"] == true)
     });
     files.extend(cluster.put_files(5..6, 300_000, &[]));
     cluster.assert_deep(&files);
@@ -338,20 +428,31 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
 
 /// Returns a disk's start counter: the number of times that it has been opened.
 fn starts_of(disk: &Path) -> u64 {
-    fs::read_to_string(disk.join("starts")).unwrap().trim().parse().unwrap()
+    fs::read_to_string(disk.join("starts"))
+        .unwrap()
+        .trim()
+        .parse()
+        .unwrap()
 }
 
 /// Counts the `disk_copied` events, which report a disk that came back as a stale copy.
 fn copies(cluster: &Cluster) -> usize {
     let events = cluster.json(&["events", "--limit", "10000"]);
-    let kinds = events.as_array().unwrap().iter().filter(|e| e["what"]["kind"] == "disk_copied");
+    let kinds = events
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|e| e["what"]["kind"] == "disk_copied");
     kinds.count()
 }
 
 /// Returns the number of chunks with exactly one usable piece (in danger) and with none (unavailable), for
 /// use while the other two nodes are down.
 fn one_and_none(status: &Value) -> [u64; 2] {
-    [chunks(status, &["danger"]), chunks(status, &["unavailable"])]
+    [
+        chunks(status, &["danger"]),
+        chunks(status, &["unavailable"]),
+    ]
 }
 
 /// The disk of data-1, and an older copy of it.
@@ -364,7 +465,8 @@ struct PutBackDisk<'a> {
 
 impl PutBackDisk<'_> {
     fn stable(&self) -> u64 {
-        self.cluster.wait_status("everything is stable", LONG, all_stable);
+        self.cluster
+            .wait_status("everything is stable", LONG, all_stable);
         chunks(&self.cluster.json(&["status"]), &["stable"])
     }
 
@@ -378,27 +480,39 @@ impl PutBackDisk<'_> {
         let _ = fs::remove_dir_all(&self.older);
         copy(&self.folder, &self.older);
         cluster.devnet("start", "data-1", &[]);
-        self.files.extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
+        self.files
+            .extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
         let (all, starts) = (self.stable(), starts_of(&self.folder));
         // The same heartbeat also tells the leader where the disk's journal ends.
-        cluster
-            .wait_status("all of that is heard of", LONG, |s| disk(s, "data-1", "disk-1")["pieces"] == all);
-        assert!(all > had && starts > starts_of(&self.older), "{had} of {all} chunks, {starts} starts");
+        cluster.wait_status("all of that is heard of", LONG, |s| {
+            disk(s, "data-1", "disk-1")["pieces"] == all
+        });
+        assert!(
+            all > had && starts > starts_of(&self.older),
+            "{had} of {all} chunks, {starts} starts"
+        );
         // Stop the other two as well, so that nothing is repaired before the test has checked.
         DATA.iter().for_each(|n| cluster.devnet("stop", n, &[]));
         put_back(&self.older, &self.folder);
         meanwhile(self);
         cluster.devnet("start", "data-1", &[]);
-        wait_until("the copy is told apart", LONG, || copies(cluster) == copied + 1);
+        wait_until("the copy is told apart", LONG, || {
+            copies(cluster) == copied + 1
+        });
         cluster.wait_status("what it really holds counts, and nothing else", LONG, |s| {
             assert_eq!(chunks(s, &["lost"]), 0, "{s}");
             node(s, "data-1")["state"] == "up" && one_and_none(s) == [had, all - had]
         });
-        DATA[1..].iter().for_each(|n| cluster.devnet("start", n, &[]));
+        DATA[1..]
+            .iter()
+            .for_each(|n| cluster.devnet("start", n, &[]));
         assert_eq!(self.stable(), all);
         cluster.assert_deep(&self.files);
         let goes_on = starts_of(&self.folder);
-        assert!(goes_on > starts, "{goes_on} is not above {starts}, which the disk had before");
+        assert!(
+            goes_on > starts,
+            "{goes_on} is not above {starts}, which the disk had before"
+        );
     }
 }
 
@@ -407,7 +521,12 @@ fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
     let (folder, older) = (cluster.disk("data-1"), PathBuf::from(cluster.path("older")));
-    let mut disk = PutBackDisk { cluster: &cluster, folder, older, files };
+    let mut disk = PutBackDisk {
+        cluster: &cluster,
+        folder,
+        older,
+        files,
+    };
     disk.happens(3..6, |_| {});
     // The disk is accepted from now on, and its next start is an ordinary one.
     let starts = starts_of(&disk.folder);
@@ -431,7 +550,10 @@ fn config_without_metadata(cluster: &Cluster, node: &str) -> String {
     let text = fs::read_to_string(&path).unwrap();
     let mut config: toml::Table = text.parse().unwrap();
     for member in config["metadata"].as_array_mut().unwrap() {
-        member.as_table_mut().unwrap().insert("address".into(), "127.0.0.1:9".into());
+        member
+            .as_table_mut()
+            .unwrap()
+            .insert("address".into(), "127.0.0.1:9".into());
     }
     // Its cached cluster map lists the metadata nodes too.
     fs::remove_file(path.with_file_name("disk-1").join("map")).unwrap();
@@ -453,7 +575,10 @@ fn relocate(folder: &Path, listen: &str) -> String {
 /// Returns the text of the `NODE_CLONED` finding, if there is one.
 fn cloned(cluster: &Cluster) -> Option<String> {
     let findings = cluster.json_any(&["health"]);
-    let finding = findings.as_array()?.iter().find(|f| f["code"] == "NODE_CLONED")?;
+    let finding = findings
+        .as_array()?
+        .iter()
+        .find(|f| f["code"] == "NODE_CLONED")?;
     Some(finding["what"].as_str()?.to_string())
 }
 
@@ -473,7 +598,10 @@ fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str)
 fn a_second_process_of_a_data_node_is_refused_and_named() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let mut files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
-    let (home, at) = (cluster.folder().join("nodes/data-1"), cluster.address("data-1"));
+    let (home, at) = (
+        cluster.folder().join("nodes/data-1"),
+        cluster.address("data-1"),
+    );
     let [original, clone] = ["original", "clone"].map(|name| PathBuf::from(cluster.path(name)));
     cluster.devnet("stop", "data-1", &[]);
     copy(&home, &original);
@@ -508,11 +636,15 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     // The finding survives a leader restart. An operator who has dealt with it mutes it.
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
-    wait_until("it is still named", LONG, || cloned(&cluster).is_some_and(|what| what.contains(&elsewhere)));
+    wait_until("it is still named", LONG, || {
+        cloned(&cluster).is_some_and(|what| what.contains(&elsewhere))
+    });
     cluster.run(&["health", "mute", "NODE_CLONED"]);
     wait_until("nothing else is found", LONG, || {
         let findings = cluster.json_any(&["health"]);
-        findings.as_array().is_some_and(|all| all.iter().all(|finding| finding["muted"] == true))
+        findings
+            .as_array()
+            .is_some_and(|all| all.iter().all(|finding| finding["muted"] == true))
     });
     cluster.assert_deep(&files);
     drop(second);

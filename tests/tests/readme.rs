@@ -26,10 +26,17 @@ fn commands_of(text: &str) -> Vec<(String, String)> {
         if let Some(language) = line.strip_prefix("```") {
             block = block.is_none().then_some(language);
         } else if block == Some("sh") && !line.is_empty() && !line.starts_with('#') {
-            let words: Vec<&str> = line.split_whitespace().take_while(|word| *word != "#").collect();
+            let words: Vec<&str> = line
+                .split_whitespace()
+                .take_while(|word| *word != "#")
+                .collect();
             let mut command = words.join(" ");
             if command.ends_with("<<EOF") {
-                for line in lines.by_ref().take_while(|line| *line != "EOF").chain(["EOF"]) {
+                for line in lines
+                    .by_ref()
+                    .take_while(|line| *line != "EOF")
+                    .chain(["EOF"])
+                {
                     command.push(LINE_BREAK);
                     command.push_str(line);
                 }
@@ -44,25 +51,47 @@ fn commands_of(text: &str) -> Vec<(String, String)> {
 
 /// Returns the commands of all documents, each with its `DOCUMENT: HEADING`.
 fn commands() -> Vec<(String, String)> {
-    let below = |name| fs::read_dir(root().join(name)).unwrap().map(|entry| entry.unwrap().path());
-    let files = below("docs").chain(below("docs/guides")).chain([root().join("README.md")]);
+    let below = |name| {
+        fs::read_dir(root().join(name))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    let files = below("docs")
+        .chain(below("docs/guides"))
+        .chain([root().join("README.md")]);
     let of = |path: PathBuf| {
         let name = path.file_stem().unwrap().display().to_string();
         let all = commands_of(&fs::read_to_string(path).unwrap()).into_iter();
         all.map(move |(heading, command)| (format!("{name}: {heading}"), command))
     };
-    files.filter(|path| path.extension().is_some_and(|e| e == "md")).flat_map(of).collect()
+    files
+        .filter(|path| path.extension().is_some_and(|e| e == "md"))
+        .flat_map(of)
+        .collect()
 }
 
 /// Runs a journey in an empty directory. Returns the commands that it typed, one per line.
 fn follow(journey: &str, commands: &[(String, String)]) -> String {
     let directory = tempfile::tempdir().unwrap();
-    let table: String = commands.iter().map(|(place, command)| format!("{place}\t{command}\n")).collect();
+    let table: String = commands
+        .iter()
+        .map(|(place, command)| format!("{place}\t{command}\n"))
+        .collect();
     fs::write(directory.path().join("commands"), table).unwrap();
     let mut shell = Command::new("timeout");
-    shell.args(["600", "bash"]).arg(root().join(format!("tests/journeys/{journey}.sh")));
-    let output = shell.current_dir(directory.path()).env("WMALL_BIN", binary()).output().unwrap();
-    assert!(output.status.success(), "{journey}: {}", String::from_utf8_lossy(&output.stdout));
+    shell
+        .args(["600", "bash"])
+        .arg(root().join(format!("tests/journeys/{journey}.sh")));
+    let output = shell
+        .current_dir(directory.path())
+        .env("WMALL_BIN", binary())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{journey}: {}",
+        String::from_utf8_lossy(&output.stdout)
+    );
     fs::read_to_string(directory.path().join("typed")).unwrap()
 }
 
@@ -70,7 +99,10 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
 fn a_here_document_belongs_to_its_command() {
     let text = "# A\n```toml\n# B\n```\n```sh\ncat > f <<EOF\n# C\nx = 1\nEOF\nls  # D\n```\n";
     let expected = ["cat > f <<EOF\x0b# C\x0bx = 1\x0bEOF", "ls"];
-    assert_eq!(commands_of(text), expected.map(|command| ("A".to_string(), command.to_string())));
+    assert_eq!(
+        commands_of(text),
+        expected.map(|command| ("A".to_string(), command.to_string()))
+    );
 }
 
 #[test]
@@ -83,6 +115,12 @@ fn documented_commands_work_in_order() {
     });
     // These two build the program, and the second one runs this test.
     let typed: BTreeSet<&str> = typed.lines().chain(["make demo", "make test"]).collect();
-    let left: Vec<_> = commands.iter().filter(|(_, command)| !typed.contains(command.as_str())).collect();
-    assert!(left.is_empty(), "no script of tests/journeys/ types {left:#?}");
+    let left: Vec<_> = commands
+        .iter()
+        .filter(|(_, command)| !typed.contains(command.as_str()))
+        .collect();
+    assert!(
+        left.is_empty(),
+        "no script of tests/journeys/ types {left:#?}"
+    );
 }

@@ -9,9 +9,14 @@ use wmall_tests::Cluster;
 #[test]
 #[ignore = "real: needs files"]
 fn files_of_yours_come_back_identical() {
-    let Some(folder) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else { return };
-    let mut files: Vec<PathBuf> =
-        std::fs::read_dir(&folder).unwrap().map(|e| e.unwrap().path()).filter(|p| p.is_file()).collect();
+    let Some(folder) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else {
+        return;
+    };
+    let mut files: Vec<PathBuf> = std::fs::read_dir(&folder)
+        .unwrap()
+        .map(|e| e.unwrap().path())
+        .filter(|p| p.is_file())
+        .collect();
     files.sort();
     assert!(!files.is_empty(), "{} holds no files", folder.display());
     let cluster = Cluster::up_with(&["--validators", "4"]);
@@ -20,7 +25,10 @@ fn files_of_yours_come_back_identical() {
     for file in &files {
         for chunk_size in ["64K", "4M"] {
             let path = file.display().to_string();
-            let name = format!("real/{chunk_size}/{}", file.file_name().unwrap().to_string_lossy());
+            let name = format!(
+                "real/{chunk_size}/{}",
+                file.file_name().unwrap().to_string_lossy()
+            );
             let cid = cluster.put(&path, &[&name, "--ack", "all", "--chunk-size", chunk_size]);
             println!("{cid} {name}");
             stored.push((cid, name, std::fs::read(file).unwrap()));
@@ -40,16 +48,32 @@ fn files_of_yours_come_back_identical() {
     for (cid, ..) in &stored {
         cluster.run(&["verify", cid, "--deep"]);
     }
-    let key = cluster.folder().join("accounts/operator.key").display().to_string();
-    let paths: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
+    let key = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
+    let paths: Vec<String> = files
+        .iter()
+        .map(|file| file.display().to_string())
+        .collect();
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     // `--check` reads each file back from the blocks and compares it.
     let ingest = [&["chain", "ingest", "--key", &key, "--check"], &paths[..]].concat();
     let (first, again) = (cluster.json(&ingest), cluster.json(&ingest));
-    for (file, (first, again)) in
-        files.iter().zip(first.as_array().unwrap().iter().zip(again.as_array().unwrap()))
-    {
-        println!("{} parts in blocks {} {}", first["parts"], first["blocks"], file.display());
+    for (file, (first, again)) in files.iter().zip(
+        first
+            .as_array()
+            .unwrap()
+            .iter()
+            .zip(again.as_array().unwrap()),
+    ) {
+        println!(
+            "{} parts in blocks {} {}",
+            first["parts"],
+            first["blocks"],
+            file.display()
+        );
         assert_eq!(
             (&first["sent"], again["sent"].as_u64()),
             (&first["parts"], Some(0)),

@@ -13,7 +13,11 @@ use wmall_transport::{Endpoint, Identity, Target};
 fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
     let identity = Identity::load(&cluster.folder().join("identities/admin")).unwrap();
     let address = cluster.address(node).parse().unwrap();
-    let target = Target { role: Role::Data, node: NodeName::new(node).unwrap(), address };
+    let target = Target {
+        role: Role::Data,
+        node: NodeName::new(node).unwrap(),
+        address,
+    };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let endpoint = Endpoint::client(&identity).unwrap();
@@ -66,13 +70,19 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     wait_until("data nodes keep the map", Duration::from_secs(20), || {
         (1..=4).all(|i| kept(&format!("data-{i}")).exists())
     });
-    wait_until("data nodes know of the commits", Duration::from_secs(20), || {
-        (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}")))
-    });
+    wait_until(
+        "data nodes know of the commits",
+        Duration::from_secs(20),
+        || (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}"))),
+    );
     // Stop the data nodes cleanly. A kill would lose unflushed index changes, including the latest commit
     // flags.
     for node in cluster.nodes() {
-        let verb = if node.starts_with("data") { "stop" } else { "kill" };
+        let verb = if node.starts_with("data") {
+            "stop"
+        } else {
+            "kill"
+        };
         cluster.devnet(verb, &node, &[]);
     }
     let metadata: Vec<String> = (1..=3).map(|i| format!("metadata-{i}")).collect();
@@ -85,23 +95,46 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         cluster.devnet("start", &format!("data-{i}"), &[]);
     }
     let file = cluster.path("rebuilt.snap");
-    cluster.fails(&["meta", "rebuild", &file, "--data", "data-9=127.0.0.1:1"]).expect(1, "local");
+    cluster
+        .fails(&["meta", "rebuild", &file, "--data", "data-9=127.0.0.1:1"])
+        .expect(1, "local");
     let seed = format!("data-2={}", cluster.address("data-2"));
     let refused = cluster.fails(&["meta", "rebuild", &file, "--data", &seed]);
-    assert!(refused.stderr.contains("data-4") && !std::path::Path::new(&file).exists(), "{}", refused.stderr);
-    let rebuilt = cluster.json(&["meta", "rebuild", &file, "--data", &seed, "--without-silent"]);
+    assert!(
+        refused.stderr.contains("data-4") && !std::path::Path::new(&file).exists(),
+        "{}",
+        refused.stderr
+    );
+    let rebuilt = cluster.json(&[
+        "meta",
+        "rebuild",
+        &file,
+        "--data",
+        &seed,
+        "--without-silent",
+    ]);
     let listed = std::fs::read_to_string(cluster.path("rebuilt.files")).unwrap();
     assert_eq!(rebuilt["nodes"].as_array().unwrap().len(), 3, "{rebuilt}");
     assert_eq!(rebuilt["silent"][0], "data-4");
-    assert!(rebuilt["map_of"].as_array().unwrap().len() >= 2, "two nodes have the same map: {rebuilt}");
-    assert_eq!(rebuilt["incomplete"].as_array().unwrap().len(), 0, "{rebuilt}");
+    assert!(
+        rebuilt["map_of"].as_array().unwrap().len() >= 2,
+        "two nodes have the same map: {rebuilt}"
+    );
+    assert_eq!(
+        rebuilt["incomplete"].as_array().unwrap().len(),
+        0,
+        "{rebuilt}"
+    );
     assert_eq!(rebuilt["files_by_manifest"], 5, "{rebuilt}");
     assert_eq!(rebuilt["chunks_without_piece"], 0, "{rebuilt}");
     // Every piece was marked as committed, even on nodes that were stopped right afterwards.
     assert_eq!(rebuilt["uncertain"], 0, "{rebuilt}");
     let mut life = None;
     for node in &metadata {
-        let config = folder(node).join("metadata-node.toml").display().to_string();
+        let config = folder(node)
+            .join("metadata-node.toml")
+            .display()
+            .to_string();
         life = restore_member(&config, &file, life.as_deref());
     }
     for node in &metadata {
@@ -111,28 +144,50 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         cluster.assert_content(cid, content);
     }
     cluster.devnet("start", "data-4", &[]);
-    cluster.wait_status("everything is stable again", Duration::from_secs(60), |status| {
-        let chunks = &status["chunks"];
-        let bad = ["warning", "danger", "unavailable", "lost"];
-        status["nodes"].as_array().unwrap().iter().all(|n| n["state"] == "up")
-            && bad.iter().all(|grade| chunks[grade] == 0)
-    });
+    cluster.wait_status(
+        "everything is stable again",
+        Duration::from_secs(60),
+        |status| {
+            let chunks = &status["chunks"];
+            let bad = ["warning", "danger", "unavailable", "lost"];
+            status["nodes"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|n| n["state"] == "up")
+                && bad.iter().all(|grade| chunks[grade] == 0)
+        },
+    );
     for (cid, _) in &files {
         let report = cluster.json(&["verify", cid, "--deep"]);
-        assert_eq!((&report["pieces_bad"], &report["unreadable"]), (&0.into(), &0.into()), "{report}");
+        assert_eq!(
+            (&report["pieces_bad"], &report["unreadable"]),
+            (&0.into(), &0.into()),
+            "{report}"
+        );
     }
     // Purging a recovered file removes its chunks, and leaves the other files intact.
-    assert!(listed.contains(&files[1].0) && listed.contains(&files[6].0), "{listed}");
+    assert!(
+        listed.contains(&files[1].0) && listed.contains(&files[6].0),
+        "{listed}"
+    );
     cluster.run(&["rm", &files[7].0, "--purge"]);
     cluster.wait_gone(&files[7].0);
     cluster.assert_content(&files[1].0, files[1].1);
     // The recovered cluster works normally.
     cluster.run(&["meta", "allow-deletion"]);
     cluster.run(&["bucket", "create", "b"]);
-    cluster.put(&cluster.write("new", &bytes(8, 10 * M)), &["b/new", "--ack", "all"]);
+    cluster.put(
+        &cluster.write("new", &bytes(8, 10 * M)),
+        &["b/new", "--ack", "all"],
+    );
     cluster.assert_content("b/new", &bytes(8, 10 * M));
     let saved = cluster.path("after.snap");
     cluster.run(&["meta", "snapshot", "save", &saved]);
     let summary = cluster.json(&["meta", "snapshot", "verify", &saved]);
-    assert_eq!(summary["troubles"].as_array().unwrap().len(), 0, "{summary}");
+    assert_eq!(
+        summary["troubles"].as_array().unwrap().len(),
+        0,
+        "{summary}"
+    );
 }

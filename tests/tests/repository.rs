@@ -14,19 +14,42 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-placement", &["wmall-proto"]),
     ("wmall-pages", &[]),
     ("wmall-dashboard", &["wmall-proto", "wmall-pages"]),
-    ("wmall-state", &["wmall-proto", "wmall-kv", "wmall-manifest", "wmall-placement"]),
+    (
+        "wmall-state",
+        &[
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-manifest",
+            "wmall-placement",
+        ],
+    ),
     ("wmall-rbft", &[]),
     ("wmall-ledger", &["wmall-rbft"]),
     ("wmall-proofs", &[]),
     ("wmall-wasm", &[]),
-    ("wmall-chain-runtime", &["wmall-ledger", "wmall-proofs", "wmall-rbft", "wmall-wasm"]),
-    ("wmall-archive", &["wmall-proto", "wmall-ledger", "wmall-rbft"]),
+    (
+        "wmall-chain-runtime",
+        &["wmall-ledger", "wmall-proofs", "wmall-rbft", "wmall-wasm"],
+    ),
+    (
+        "wmall-archive",
+        &["wmall-proto", "wmall-ledger", "wmall-rbft"],
+    ),
     ("wmall-rbft-sim", &["wmall-rbft"]),
     ("wmall-journal", &[]),
     ("wmall-traces", &[]),
     ("wmall-transport", &["wmall-proto", "wmall-traces"]),
     ("wmall-base", &["wmall-proto"]),
-    ("wmall-runtime", &["wmall-base", "wmall-proto", "wmall-kv", "wmall-journal", "wmall-traces"]),
+    (
+        "wmall-runtime",
+        &[
+            "wmall-base",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-journal",
+            "wmall-traces",
+        ],
+    ),
     (
         "wmall-metadata-node",
         &[
@@ -56,7 +79,10 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-runtime",
         ],
     ),
-    ("wmall-chain-api", &["wmall-ledger", "wmall-chain-runtime", "wmall-chain-base"]),
+    (
+        "wmall-chain-api",
+        &["wmall-ledger", "wmall-chain-runtime", "wmall-chain-base"],
+    ),
     (
         "wmall-chain",
         &[
@@ -75,7 +101,10 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-manifest",
         ],
     ),
-    ("wmall-chain-base", &["wmall-proto", "wmall-base", "wmall-rbft", "wmall-ledger"]),
+    (
+        "wmall-chain-base",
+        &["wmall-proto", "wmall-base", "wmall-rbft", "wmall-ledger"],
+    ),
     (
         "wmall-client-store",
         &[
@@ -91,7 +120,14 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "wmall-client-light",
-        &["wmall-proto", "wmall-base", "wmall-rbft", "wmall-ledger", "wmall-archive", "wmall-chain-base"],
+        &[
+            "wmall-proto",
+            "wmall-base",
+            "wmall-rbft",
+            "wmall-ledger",
+            "wmall-archive",
+            "wmall-chain-base",
+        ],
     ),
     (
         "wmall-client-chain",
@@ -109,11 +145,23 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-client-store",
         ],
     ),
-    ("wmall-codegen", &["wmall-chain-api", "wmall-chain-runtime", "wmall-ledger"]),
-    ("wmall-client", &["wmall-client-chain", "wmall-client-store"]),
+    (
+        "wmall-codegen",
+        &["wmall-chain-api", "wmall-chain-runtime", "wmall-ledger"],
+    ),
+    (
+        "wmall-client",
+        &["wmall-client-chain", "wmall-client-store"],
+    ),
     (
         "wmall-gateway",
-        &["wmall-proto", "wmall-manifest", "wmall-client-store", "wmall-transport", "wmall-runtime"],
+        &[
+            "wmall-proto",
+            "wmall-manifest",
+            "wmall-client-store",
+            "wmall-transport",
+            "wmall-runtime",
+        ],
     ),
     (
         "wmall-till",
@@ -211,30 +259,61 @@ const PURE: &[&str] = &[
     "wmall-proofs",
     "wmall-archive",
 ];
-const IMPURE: &[&str] = &["tokio", "quinn", "sled", "lsm-tree", "prometheus", "openraft", "rand"];
+const IMPURE: &[&str] = &[
+    "tokio",
+    "quinn",
+    "sled",
+    "lsm-tree",
+    "prometheus",
+    "openraft",
+    "rand",
+];
 
 /// Returns the output of `cargo metadata` for the host platform only, since a fresh machine has not fetched
 /// the crates of other platforms.
 fn metadata() -> Value {
     let version = Command::new(env!("CARGO")).arg("-vV").output().unwrap();
     let version = String::from_utf8(version.stdout).unwrap();
-    let host = version.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
+    let host = version
+        .lines()
+        .find_map(|line| line.strip_prefix("host: "))
+        .unwrap();
     let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--format-version", "1", "--locked", "--offline", "--filter-platform", host])
+        .args([
+            "metadata",
+            "--format-version",
+            "1",
+            "--locked",
+            "--offline",
+            "--filter-platform",
+            host,
+        ])
         .current_dir(repository())
         .output()
         .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 /// Returns the normal (not dev or build) dependencies of every package, by package ID.
 fn normal_dependencies(metadata: &Value) -> BTreeMap<String, Vec<String>> {
     let nodes = metadata["resolve"]["nodes"].as_array().unwrap();
-    let normal = |dep: &&Value| dep["dep_kinds"].as_array().unwrap().iter().any(|k| k["kind"].is_null());
+    let normal = |dep: &&Value| {
+        dep["dep_kinds"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|k| k["kind"].is_null())
+    };
     let of = |node: &Value| {
         let deps = node["deps"].as_array().unwrap().iter().filter(normal);
-        let ids = deps.map(|d| d["pkg"].as_str().unwrap().to_string()).collect();
+        let ids = deps
+            .map(|d| d["pkg"].as_str().unwrap().to_string())
+            .collect();
         (node["id"].as_str().unwrap().to_string(), ids)
     };
     nodes.iter().map(of).collect()
@@ -242,7 +321,12 @@ fn normal_dependencies(metadata: &Value) -> BTreeMap<String, Vec<String>> {
 
 fn names(metadata: &Value) -> BTreeMap<String, String> {
     let packages = metadata["packages"].as_array().unwrap();
-    let pair = |p: &Value| (p["id"].as_str().unwrap().to_string(), p["name"].as_str().unwrap().to_string());
+    let pair = |p: &Value| {
+        (
+            p["id"].as_str().unwrap().to_string(),
+            p["name"].as_str().unwrap().to_string(),
+        )
+    };
     packages.iter().map(pair).collect()
 }
 
@@ -254,15 +338,26 @@ fn imports_go_downward_only() {
     for member in metadata["workspace_members"].as_array().unwrap() {
         let id = member.as_str().unwrap();
         let name = names[id].as_str();
-        let allowed = table.get(name).unwrap_or_else(|| panic!("{name} is not in the table of edges"));
+        let allowed = table
+            .get(name)
+            .unwrap_or_else(|| panic!("{name} is not in the table of edges"));
         for dependency in &dependencies[id] {
             let other = names[dependency].as_str();
-            let fine = !other.starts_with("wmall-") || allowed.contains(&other) || allowed.contains(&"*");
+            let fine =
+                !other.starts_with("wmall-") || allowed.contains(&other) || allowed.contains(&"*");
             assert!(fine, "{name} must not import {other}");
         }
-        let used: BTreeSet<&str> = dependencies[id].iter().map(|other| names[other].as_str()).collect();
-        let idle = allowed.iter().find(|other| **other != "*" && !used.contains(*other));
-        assert_eq!(idle, None, "{name} is permitted an import that it does not need");
+        let used: BTreeSet<&str> = dependencies[id]
+            .iter()
+            .map(|other| names[other].as_str())
+            .collect();
+        let idle = allowed
+            .iter()
+            .find(|other| **other != "*" && !used.contains(*other));
+        assert_eq!(
+            idle, None,
+            "{name} is permitted an import that it does not need"
+        );
     }
 }
 
@@ -271,7 +366,11 @@ fn pure_crates_see_nothing_impure() {
     let metadata = metadata();
     let (names, dependencies) = (names(&metadata), normal_dependencies(&metadata));
     for pure in PURE {
-        let start = names.iter().find(|(_, n)| n == pure).map(|(id, _)| id.clone()).unwrap();
+        let start = names
+            .iter()
+            .find(|(_, n)| n == pure)
+            .map(|(id, _)| id.clone())
+            .unwrap();
         let (mut seen, mut todo) = (BTreeSet::new(), vec![start]);
         while let Some(id) = todo.pop() {
             // That library draws random numbers to make proofs, which execution never does.
@@ -288,13 +387,29 @@ fn pure_crates_see_nothing_impure() {
 /// because it unifies features across the workspace.
 fn tree(options: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--locked", "--offline", "--prefix", "none", "--format", "{p} {f}"])
+        .args([
+            "tree",
+            "--locked",
+            "--offline",
+            "--prefix",
+            "none",
+            "--format",
+            "{p} {f}",
+        ])
         .args(options.split(' '))
         .current_dir(repository())
         .output()
         .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8(output.stdout)
+        .unwrap()
+        .lines()
+        .map(|line| line.replace(" (*)", ""))
+        .collect()
 }
 
 fn built_for(package: &str) -> BTreeSet<String> {
@@ -307,7 +422,10 @@ fn built_for(package: &str) -> BTreeSet<String> {
 #[test]
 fn storage_servers_do_not_build_the_chains_modules() {
     for server in ["wmall-metadata-node", "wmall-data-node", "wmall-gateway"] {
-        assert!(!built_for(server).contains("wmall-chain-runtime"), "{server}");
+        assert!(
+            !built_for(server).contains("wmall-chain-runtime"),
+            "{server}"
+        );
     }
     assert!(built_for("wmall-chain").contains("wmall-chain-runtime"));
 }
@@ -318,15 +436,27 @@ fn the_demo_and_single_tests_build_with_the_features_of_all_tests() {
     let all = tree("--workspace");
     let programs = tree("-e no-dev -p wmall-cli -p wmall-benches -p wmall-codegen");
     let differing = Vec::from_iter(programs.difference(&all));
-    assert!(differing.is_empty(), "enable the missing features in tests/Cargo.toml: {differing:#?}");
+    assert!(
+        differing.is_empty(),
+        "enable the missing features in tests/Cargo.toml: {differing:#?}"
+    );
 }
 
 #[test]
 fn every_file_of_cluster_tests_is_compiled() {
     for entry in repository().join("tests/tests").read_dir().unwrap() {
-        let name = entry.unwrap().path().file_stem().unwrap().display().to_string();
+        let name = entry
+            .unwrap()
+            .path()
+            .file_stem()
+            .unwrap()
+            .display()
+            .to_string();
         let is_declared = include_str!("cluster.rs").contains(&format!("mod {name};"));
-        assert!(is_declared || name == "cluster" || name == "repository", "add {name} to cluster.rs");
+        assert!(
+            is_declared || name == "cluster" || name == "repository",
+            "add {name} to cluster.rs"
+        );
     }
 }
 
@@ -344,7 +474,10 @@ fn the_sdk_builds_no_server_code() {
         "jsonrpsee-server",
         "prometheus",
     ];
-    assert_eq!(servers.into_iter().find(|name| crates.contains(*name)), None);
+    assert_eq!(
+        servers.into_iter().find(|name| crates.contains(*name)),
+        None
+    );
 }
 
 /// Module imports must have no cycles.
@@ -352,10 +485,14 @@ fn the_sdk_builds_no_server_code() {
 fn no_modules_import_each_other() {
     let metadata = metadata();
     for package in metadata["packages"].as_array().unwrap() {
-        let (name, manifest) =
-            (package["name"].as_str().unwrap(), package["manifest_path"].as_str().unwrap());
+        let (name, manifest) = (
+            package["name"].as_str().unwrap(),
+            package["manifest_path"].as_str().unwrap(),
+        );
         // Test-only packages are exempt.
-        if !name.starts_with("wmall-") || ["wmall-tests", "wmall-benches", "wmall-rbft-sim"].contains(&name) {
+        if !name.starts_with("wmall-")
+            || ["wmall-tests", "wmall-benches", "wmall-rbft-sim"].contains(&name)
+        {
             continue;
         }
         let graph = imports::graph(&std::path::Path::new(manifest).with_file_name("src"));
@@ -368,52 +505,95 @@ fn the_ledgers_framework_imports_no_module() {
     let mut graph = imports::graph(&repository().join("chain/runtime/src"));
     graph.retain(|file, _| file.starts_with("framework"));
     assert!(graph.contains_key("framework::registry"));
-    assert!(graph.values().flatten().all(|imported| imported.starts_with("framework")), "{graph:?}");
+    assert!(
+        graph
+            .values()
+            .flatten()
+            .all(|imported| imported.starts_with("framework")),
+        "{graph:?}"
+    );
 }
 
 /// Every Rust file that a document or comment names must exist.
 #[test]
 fn files_that_are_named_exist() {
     let files = tracked_files();
-    for file in files.iter().filter(|f| (f.ends_with(".md") && *f != "CHANGELOG.md") || f.ends_with(".rs")) {
-        let Ok(text) = std::fs::read_to_string(repository().join(file)) else { continue };
-        // A path in a comment refers to the comment's own crate, unless it is a full path.
-        let own =
-            if file.ends_with(".rs") { file.split_once("/src/").map_or("", |(own, _)| own) } else { "" };
-        let exists = |path: &str| {
-            files.iter().any(|f| f == path || f.starts_with(own) && f.ends_with(&format!("/{path}")))
+    for file in files
+        .iter()
+        .filter(|f| (f.ends_with(".md") && *f != "CHANGELOG.md") || f.ends_with(".rs"))
+    {
+        let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
+            continue;
         };
-        for named in text.split('`').skip(1).step_by(2).filter(|word| word.ends_with(".rs")) {
-            let is_path = named.chars().all(|c| c.is_alphanumeric() || "_-./".contains(c));
-            assert!(!is_path || exists(named), "{file} names {named}, which is not there");
+        // A path in a comment refers to the comment's own crate, unless it is a full path.
+        let own = if file.ends_with(".rs") {
+            file.split_once("/src/").map_or("", |(own, _)| own)
+        } else {
+            ""
+        };
+        let exists = |path: &str| {
+            files
+                .iter()
+                .any(|f| f == path || f.starts_with(own) && f.ends_with(&format!("/{path}")))
+        };
+        for named in text
+            .split('`')
+            .skip(1)
+            .step_by(2)
+            .filter(|word| word.ends_with(".rs"))
+        {
+            let is_path = named
+                .chars()
+                .all(|c| c.is_alphanumeric() || "_-./".contains(c));
+            assert!(
+                !is_path || exists(named),
+                "{file} names {named}, which is not there"
+            );
         }
     }
 }
 
 fn tracked_files() -> Vec<String> {
     let list = |program, args: &[&str]| {
-        let output = Command::new(program).args(args).current_dir(repository()).output().ok()?;
-        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+        let output = Command::new(program)
+            .args(args)
+            .current_dir(repository())
+            .output()
+            .ok()?;
+        output
+            .status
+            .success()
+            .then(|| String::from_utf8(output.stdout).unwrap())
     };
     // Sources unpacked from an archive have no git repository.
     let unpacked = || {
         list(
             "find",
             &[
-                ".", "(", "-name", "target", "-o", "-name", ".git", ")", "-prune", "-o", "!", "-type", "d",
-                "-printf", "%P\n",
+                ".", "(", "-name", "target", "-o", "-name", ".git", ")", "-prune", "-o", "!",
+                "-type", "d", "-printf", "%P\n",
             ],
         )
     };
-    list("git", &["ls-files"]).or_else(unpacked).unwrap().lines().map(str::to_string).collect()
+    list("git", &["ls-files"])
+        .or_else(unpacked)
+        .unwrap()
+        .lines()
+        .map(str::to_string)
+        .collect()
 }
 
 #[test]
 fn sources_open_with_their_purpose_and_fit_a_reader() {
     for file in tracked_files().iter().filter(|f| f.ends_with(".rs")) {
-        let Ok(text) = std::fs::read_to_string(repository().join(file)) else { continue };
+        let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
+            continue;
+        };
         let test_module = file.ends_with("/tests.rs");
-        assert!(test_module || text.starts_with("//!"), "{file} does not say what it is for");
+        assert!(
+            test_module || text.starts_with("//!"),
+            "{file} does not say what it is for"
+        );
         let lines = text.lines().count();
         assert!(lines <= 600, "{file} has {lines} lines; split it");
     }
@@ -423,11 +603,17 @@ fn sources_open_with_their_purpose_and_fit_a_reader() {
 fn the_repository_holds_no_bulk_and_no_foreign_paths() {
     for file in tracked_files() {
         let path = repository().join(&file);
-        let Ok(meta) = std::fs::metadata(&path) else { continue };
+        let Ok(meta) = std::fs::metadata(&path) else {
+            continue;
+        };
         assert!(meta.len() < 1 << 20, "{file} has {} bytes", meta.len());
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         // Concatenated at runtime, so that this file does not match itself.
-        for bad in [["/ro", "ot/"].concat(), ["/ho", "me/"].concat(), ["BEGIN PRIVATE", " KEY"].concat()] {
+        for bad in [
+            ["/ro", "ot/"].concat(),
+            ["/ho", "me/"].concat(),
+            ["BEGIN PRIVATE", " KEY"].concat(),
+        ] {
             assert!(!text.contains(&bad), "{file} contains {bad}");
         }
     }
@@ -436,23 +622,41 @@ fn the_repository_holds_no_bulk_and_no_foreign_paths() {
 /// Returns the link anchor of a Markdown heading.
 fn anchor(heading: &str) -> String {
     let kept = |c: char| c.is_alphanumeric() || c == ' ' || c == '-' || c == '_';
-    heading.trim().to_lowercase().chars().filter(|c| kept(*c)).collect::<String>().replace(' ', "-")
+    heading
+        .trim()
+        .to_lowercase()
+        .chars()
+        .filter(|c| kept(*c))
+        .collect::<String>()
+        .replace(' ', "-")
 }
 
 #[test]
 fn links_between_documents_lead_somewhere() {
     let read = |path: &std::path::Path| std::fs::read_to_string(path).unwrap();
     let mut broken = Vec::new();
-    for file in tracked_files().into_iter().filter(|file| file.ends_with(".md")) {
+    for file in tracked_files()
+        .into_iter()
+        .filter(|file| file.ends_with(".md"))
+    {
         let path = repository().join(&file);
-        for link in read(&path).split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
+        for link in read(&path)
+            .split("](")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next())
+        {
             if link.contains("://") {
                 continue;
             }
             let (target, heading) = link.split_once('#').unwrap_or((link, ""));
-            let target = if target.is_empty() { path.clone() } else { path.parent().unwrap().join(target) };
+            let target = if target.is_empty() {
+                path.clone()
+            } else {
+                path.parent().unwrap().join(target)
+            };
             let has = |text: String| {
-                text.lines().any(|l| l.starts_with('#') && anchor(l.trim_start_matches('#')) == heading)
+                text.lines()
+                    .any(|l| l.starts_with('#') && anchor(l.trim_start_matches('#')) == heading)
             };
             if !target.exists() || (!heading.is_empty() && !has(read(&target))) {
                 broken.push(format!("{file}: {link}"));

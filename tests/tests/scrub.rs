@@ -30,9 +30,18 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
     let files = cluster.put_files(1..9, 3 << 20, &["--pool", "p", "--chunk-size", "64K"]);
     let metric = |node: &str, name: &str| -> u64 { cluster.metric(node, name) };
     let nodes: Vec<String> = (1..=data).map(|i| format!("data-{i}")).collect();
-    let passes = |least: u64| nodes.iter().all(|n| metric(n, "wmall_scrub_passes_total") >= least);
+    let passes = |least: u64| {
+        nodes
+            .iter()
+            .all(|n| metric(n, "wmall_scrub_passes_total") >= least)
+    };
     wait_until("everything has been scrubbed once", LONG, || passes(1));
-    assert!(nodes.iter().all(|n| metric(n, "wmall_scrub_bad_pieces_total") == 0), "nothing is wrong yet");
+    assert!(
+        nodes
+            .iter()
+            .all(|n| metric(n, "wmall_scrub_bad_pieces_total") == 0),
+        "nothing is wrong yet"
+    );
     // Corrupt pieces while the node is stopped. At startup it trusts its index and reads only the end of its
     // journal.
     let mut rotten = 0;
@@ -42,22 +51,42 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
         cluster.devnet("start", node, &[]);
     }
     assert!(rotten >= 4, "{rotten}");
-    let log = |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
+    let log =
+        |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
     let at_start: usize = nodes
         .iter()
-        .map(|node| log(node).matches("found a damaged region in the disk's journal").count())
+        .map(|node| {
+            log(node)
+                .matches("found a damaged region in the disk's journal")
+                .count()
+        })
         .sum();
-    assert!(at_start < rotten, "the starts have left nothing to the scrub");
+    assert!(
+        at_start < rotten,
+        "the starts have left nothing to the scrub"
+    );
     // A challenge may find a corrupt piece before the scrub does, which also gets it repaired.
     let found = || {
-        let scrubbed = nodes.iter().map(|n| metric(n, "wmall_scrub_bad_pieces_total")).sum::<u64>();
+        let scrubbed = nodes
+            .iter()
+            .map(|n| metric(n, "wmall_scrub_bad_pieces_total"))
+            .sum::<u64>();
         scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
     };
-    wait_until("all of it is found", LONG, || found() >= (rotten - at_start) as u64);
+    wait_until("all of it is found", LONG, || {
+        found() >= (rotten - at_start) as u64
+    });
     wait_until("all of it is healed", LONG, || {
         files.iter().all(|(cid, _)| {
             let deep = cluster.json_any(&["verify", cid, "--deep"]);
-            ["pieces_bad", "pieces_unasked", "pieces_absent", "unreadable"].iter().all(|n| deep[n] == 0)
+            [
+                "pieces_bad",
+                "pieces_unasked",
+                "pieces_absent",
+                "unreadable",
+            ]
+            .iter()
+            .all(|n| deep[n] == 0)
         })
     });
     for (cid, content) in &files {
@@ -80,7 +109,10 @@ fn a_scrub_goes_on_after_a_restart() {
     let read = || cluster.metric("data-1", "wmall_scrubbed_pieces_total");
     wait_until("it is in the middle", LONG, || read() > all / 4);
     let first = read();
-    assert!(first < all * 3 / 4, "{first} of {all} were read before anybody looked");
+    assert!(
+        first < all * 3 / 4,
+        "{first} of {all} were read before anybody looked"
+    );
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     let passes = || cluster.metric("data-1", "wmall_scrub_passes_total");
@@ -88,5 +120,8 @@ fn a_scrub_goes_on_after_a_restart() {
     let second = read();
     // A few more pieces were read between sampling the metric and stopping the node.
     let both = first + second;
-    assert!(both <= all + 1 && both >= all - all / 3, "{first} and {second} of {all}");
+    assert!(
+        both <= all + 1 && both >= all - all / 3,
+        "{first} and {second} of {all}"
+    );
 }

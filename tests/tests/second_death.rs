@@ -12,7 +12,16 @@ const LONG: Duration = Duration::from_secs(90);
 
 /// Kills a second node when about `percent` percent of the first node's slots have been rebuilt.
 fn a_second_dies(percent: u64, scheme: &[&str], data: &str) {
-    let options = ["--metadata", "1", "--data", data, "--down-grace", "4s", "--pgs", "256"];
+    let options = [
+        "--metadata",
+        "1",
+        "--data",
+        data,
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "256",
+    ];
     let cluster = Cluster::up_with(&[&options[..], scheme].concat());
     cluster.limit_moves("metadata-1", 16);
     let files = cluster.put_files(1..7, 2 << 20, &[&["--chunk-size", "256K"], scheme].concat());
@@ -25,11 +34,14 @@ fn a_second_dies(percent: u64, scheme: &[&str], data: &str) {
         let arrived = of_first - left;
         // A slow poll may find the backfill already finished. A failure right after that must be harmless
         // too.
-        (moving(s) > 0 || left == 0) && arrived.saturating_sub(moving(s)) * 100 >= of_first * (percent - 10)
+        (moving(s) > 0 || left == 0)
+            && arrived.saturating_sub(moving(s)) * 100 >= of_first * (percent - 10)
     });
     cluster.devnet("kill", "data-2", &[]);
     wait_until("all files are readable meanwhile", LONG * 2, || {
-        files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
+        files
+            .iter()
+            .for_each(|(cid, content)| cluster.assert_content(cid, content));
         let status = cluster.json(&["status"]);
         assert_eq!(chunks(&status, &["lost"]), 0, "{status}");
         slots(&status, "data-1") + slots(&status, "data-2") == 0 && all_stable(&status)
@@ -81,7 +93,16 @@ fn shards_when_nearly_all_has_been_made_anew() {
 #[test]
 #[ignore = "soak: a variant"]
 fn what_is_in_danger_is_made_anew_before_what_is_not() {
-    let options = ["--metadata", "1", "--data", "8", "--zones", "4", "--down-grace", "4s"];
+    let options = [
+        "--metadata",
+        "1",
+        "--data",
+        "8",
+        "--zones",
+        "4",
+        "--down-grace",
+        "4s",
+    ];
     let cluster = Cluster::up_with(&options);
     cluster.limit_moves("metadata-1", 2);
     // Give endangered chunks no head start: an unresponsive node is marked down as soon as it is suspect.
@@ -93,8 +114,12 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
     cluster.wait_status("everything is stable", LONG, all_stable);
     let status = cluster.json(&["status"]);
     let dead = ["data-1", "data-2"];
-    let ids: Vec<Value> = dead.iter().map(|n| disk(&status, n, "disk-1")["id"].clone()).collect();
-    dead.iter().for_each(|node| cluster.devnet("kill", node, &[]));
+    let ids: Vec<Value> = dead
+        .iter()
+        .map(|n| disk(&status, n, "disk-1")["id"].clone())
+        .collect();
+    dead.iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
     // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
     let look = || -> (BTreeSet<u64>, BTreeSet<u64>) {
         let groups = cluster.json(&["pg", "ls", "p"]);
@@ -125,10 +150,18 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         }
         over.0.is_empty()
     });
-    let then = if last.0.len() < first.0.len() { last } else { over };
+    let then = if last.0.len() < first.0.len() {
+        last
+    } else {
+        over
+    };
     let waiting = first.1.intersection(&then.1).count();
     assert!(first.0.len() > 5 && first.1.len() > 50, "{first:?}");
-    assert!(waiting * 2 > first.1.len(), "only {waiting} of {} others still waited", first.1.len());
+    assert!(
+        waiting * 2 > first.1.len(),
+        "only {waiting} of {} others still waited",
+        first.1.len()
+    );
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }

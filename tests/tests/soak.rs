@@ -4,7 +4,10 @@
 use std::time::Instant;
 
 fn rounds() -> u64 {
-    std::env::var("WMALL_ROUNDS").ok().and_then(|r| r.parse().ok()).unwrap_or(200)
+    std::env::var("WMALL_ROUNDS")
+        .ok()
+        .and_then(|r| r.parse().ok())
+        .unwrap_or(200)
 }
 
 #[test]

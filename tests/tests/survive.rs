@@ -11,7 +11,18 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
     let content = bytes(1, 20 << 20);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all", "--chunk-size", "1M"]);
-    for (a, b) in [(1, 2), (1, 3), (1, 4), (1, 5), (2, 3), (2, 4), (2, 5), (3, 4), (3, 5), (4, 5)] {
+    for (a, b) in [
+        (1, 2),
+        (1, 3),
+        (1, 4),
+        (1, 5),
+        (2, 3),
+        (2, 4),
+        (2, 5),
+        (3, 4),
+        (3, 5),
+        (4, 5),
+    ] {
         let (a, b) = (format!("data-{a}"), format!("data-{b}"));
         cluster.devnet("kill", &a, &[]);
         cluster.devnet("kill", &b, &[]);
@@ -42,22 +53,45 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     let mut put = cluster.spawn(&["put", &path]);
     // Wait until the put is well under way: the node has started its second segment.
     let taken = |node: &str| {
-        let folder = cluster.folder().join("nodes").join(node).join("disk-1/segments");
+        let folder = cluster
+            .folder()
+            .join("nodes")
+            .join(node)
+            .join("disk-1/segments");
         std::fs::read_dir(folder).map_or(0, |d| d.count())
     };
-    wait_until("the put is under way", Duration::from_secs(60), || taken("data-2") >= 2);
+    wait_until("the put is under way", Duration::from_secs(60), || {
+        taken("data-2") >= 2
+    });
     cluster.devnet("kill", "data-2", &[]);
     cluster.devnet("kill", &leader, &[]);
     let started = Instant::now();
     let status = put.wait().unwrap();
     let mut text = (String::new(), String::new());
-    put.stdout.take().unwrap().read_to_string(&mut text.0).unwrap();
-    put.stderr.take().unwrap().read_to_string(&mut text.1).unwrap();
-    assert!(status.success(), "after {:?}: {}", started.elapsed(), text.1);
+    put.stdout
+        .take()
+        .unwrap()
+        .read_to_string(&mut text.0)
+        .unwrap();
+    put.stderr
+        .take()
+        .unwrap()
+        .read_to_string(&mut text.1)
+        .unwrap();
+    assert!(
+        status.success(),
+        "after {:?}: {}",
+        started.elapsed(),
+        text.1
+    );
     let cid = text.0.trim();
     // Until the node is marked unresponsive, `verify` would still ask it for pieces.
     cluster.wait_status("the dead one is missed", Duration::from_secs(30), |s| {
-        s["nodes"].as_array().unwrap().iter().any(|n| n["name"] == "data-2" && n["state"] != "up")
+        s["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|n| n["name"] == "data-2" && n["state"] != "up")
     });
     cluster.run(&["verify", cid]);
     let out = cluster.path("out");
@@ -93,14 +127,21 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
         }
         cluster.wait_status("all nodes up", Duration::from_secs(30), |s| {
             let nodes = s["nodes"].as_array().unwrap();
-            nodes.iter().all(|n| n["state"] == "up" && n["silent_ms"].is_number())
+            nodes
+                .iter()
+                .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
         });
         for (cid, content) in &stored {
             cluster.assert_content(cid, content);
         }
     }
-    assert_eq!(cluster.json(&["bucket", "show", "b"])[0]["objects"], stored.len());
-    cluster.wait_status("all stable", Duration::from_secs(30), |s| s["chunks"]["warning"] == 0);
+    assert_eq!(
+        cluster.json(&["bucket", "show", "b"])[0]["objects"],
+        stored.len()
+    );
+    cluster.wait_status("all stable", Duration::from_secs(30), |s| {
+        s["chunks"]["warning"] == 0
+    });
     for (cid, _) in &stored {
         cluster.run(&["verify", cid, "--deep"]);
     }
@@ -148,8 +189,16 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
     let cid = cluster.put(&file, &["--ack", "all"]);
     // Flip a bit on two of the three disks while the nodes are running.
     for node in ["data-1", "data-2"] {
-        let segment = cluster.folder().join("nodes").join(node).join("disk-1/segments/0000000000.seg");
-        let mut file = std::fs::OpenOptions::new().read(true).write(true).open(segment).unwrap();
+        let segment = cluster
+            .folder()
+            .join("nodes")
+            .join(node)
+            .join("disk-1/segments/0000000000.seg");
+        let mut file = std::fs::OpenOptions::new()
+            .read(true)
+            .write(true)
+            .open(segment)
+            .unwrap();
         use std::io::{Seek, SeekFrom};
         let at = 100_000;
         let mut byte = [0u8];
@@ -163,7 +212,9 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
     // unspecified, but it must end with three good replicas.
     wait_until("three good pieces again", Duration::from_secs(30), || {
         let config = cluster.config();
-        let args = ["--config", &config, "-q", "-o", "json", "verify", &cid, "--deep"];
+        let args = [
+            "--config", &config, "-q", "-o", "json", "verify", &cid, "--deep",
+        ];
         let report: serde_json::Value =
             serde_json::from_slice(&wmall_tests::wmall(&args).stdout).unwrap_or_default();
         report["pieces_good"] == 3 && report["grades"]["stable"] == 1

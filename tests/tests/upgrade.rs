@@ -33,8 +33,12 @@ impl OlderNode {
     /// Starts a node with the real binary of an earlier release.
     fn of(program: &Path, cluster: &Cluster, node: &str) -> Self {
         let mut command = Command::new(program);
-        command.arg("--config").arg(cluster.node_config(node)).args([role_of(node), "run"]);
-        let log = std::fs::File::create(cluster.folder().join(format!("logs/older-{node}.log"))).unwrap();
+        command
+            .arg("--config")
+            .arg(cluster.node_config(node))
+            .args([role_of(node), "run"]);
+        let log =
+            std::fs::File::create(cluster.folder().join(format!("logs/older-{node}.log"))).unwrap();
         Self::run(command.stderr(log))
     }
 
@@ -52,7 +56,9 @@ impl OlderNode {
 
     /// Waits for the process to exit and returns its stderr.
     fn ended(mut self) -> String {
-        wait_until("the earlier release is refused", LONG, || self.0.try_wait().unwrap().is_some());
+        wait_until("the earlier release is refused", LONG, || {
+            self.0.try_wait().unwrap().is_some()
+        });
         let mut text = String::new();
         std::io::Read::read_to_string(&mut self.0.stderr.take().unwrap(), &mut text).unwrap();
         text
@@ -70,12 +76,15 @@ impl Drop for OlderNode {
 /// unavailable.
 fn wait_for_level(cluster: &Cluster, node: &str, level: u64) {
     cluster.wait_status("the node is back, with its release", LONG, |s| {
-        let knows =
-            |of: &Value| of["release"]["newest_level"] == level && of["silent_ms"].as_u64() < Some(2000);
+        let knows = |of: &Value| {
+            of["release"]["newest_level"] == level && of["silent_ms"].as_u64() < Some(2000)
+        };
         let members = s["members"].as_array().unwrap();
         match members.iter().find(|m| m["name"] == node) {
             Some(member) => knows(member),
-            None => knows(status::node(s, node)) && status::chunks(s, &["danger", "unavailable"]) == 0,
+            None => {
+                knows(status::node(s, node)) && status::chunks(s, &["danger", "unavailable"]) == 0
+            }
         }
     });
 }
@@ -94,7 +103,11 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
     let config = cluster.config();
     let run = |args: &[&str]| {
         let output = wmall(&[&["--config", &config, "-q", "--timeout", "60s"], args].concat());
-        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     };
     let (mut files, users) = (0, ChainUsers::of(cluster));
     while !stop.load(Ordering::Relaxed) {
@@ -149,8 +162,15 @@ fn drop_units(path: &Path) {
         }
         _ => format!("{line}\n"),
     };
-    std::fs::write(path, std::fs::read_to_string(path).unwrap().lines().map(plain).collect::<String>())
-        .unwrap();
+    std::fs::write(
+        path,
+        std::fs::read_to_string(path)
+            .unwrap()
+            .lines()
+            .map(plain)
+            .collect::<String>(),
+    )
+    .unwrap();
 }
 
 /// The real binary of an earlier release takes over each node's data directory, until it runs all nodes. The
@@ -179,30 +199,42 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: 
 #[test]
 #[ignore = "test-all: builds the last release"]
 fn last_release_is_rolled_back_and_upgraded_under_load() {
-    let Some(release) = built_release(V0_3_0) else { return };
+    let Some(release) = built_release(V0_3_0) else {
+        return;
+    };
     let rules = ["--feature-level", "7", "--protocol", "4"];
-    under_load(rules, |cluster, goes_on| roll_back_and_forth(&release, 1, cluster, goes_on));
+    under_load(rules, |cluster, goes_on| {
+        roll_back_and_forth(&release, 1, cluster, goes_on)
+    });
 }
 
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_cluster_of_0_2_0_is_upgraded_under_load() {
-    let Some(release) = built_release(V0_2_0) else { return };
+    let Some(release) = built_release(V0_2_0) else {
+        return;
+    };
     let rules = ["--feature-level", "6", "--protocol", "3"];
-    under_load(rules, |cluster, goes_on| roll_back_and_forth(&release, 2, cluster, goes_on));
+    under_load(rules, |cluster, goes_on| {
+        roll_back_and_forth(&release, 2, cluster, goes_on)
+    });
 }
 
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_cluster_of_format_2_is_upgraded_under_load() {
-    let Some(release) = built_release(FORMAT_2) else { return };
+    let Some(release) = built_release(FORMAT_2) else {
+        return;
+    };
     under_load(FIRST_RULES, |cluster, goes_on| {
         drop_units(&cluster.folder().join("genesis/chain.toml"));
         // That release does not know these settings of a devnet.
         for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
             let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
             table.remove("followers");
-            table.get_mut("dashboard").and_then(|section| section.as_table_mut()?.remove("store"));
+            table
+                .get_mut("dashboard")
+                .and_then(|section| section.as_table_mut()?.remove("store"));
             std::fs::write(config, table.to_string()).unwrap();
         }
         roll_back_and_forth(&release, 2, cluster, goes_on);
@@ -213,13 +245,27 @@ fn soak_cluster_of_format_2_is_upgraded_under_load() {
 fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     let cluster = under_load(FIRST_RULES, |cluster, _| {
         // Roll each node back to the earlier release and upgrade it again, one at a time.
-        for node in ["metadata-1", "metadata-2", "metadata-3", "data-1", "data-2", "data-3", "data-4"] {
+        for node in [
+            "metadata-1",
+            "metadata-2",
+            "metadata-3",
+            "data-1",
+            "data-2",
+            "data-3",
+            "data-4",
+        ] {
             cluster.devnet("stop", node, &[]);
             let older = OlderNode::spawn(cluster, node);
             wait_for_level(cluster, node, 1);
             if node == "data-2" {
                 let refused = cluster.fails(&["upgrade", "finalize"]);
-                assert!(refused.expect(5, "unsafe").stderr.contains("data-2 runs release"), "{refused:?}");
+                assert!(
+                    refused
+                        .expect(5, "unsafe")
+                        .stderr
+                        .contains("data-2 runs release"),
+                    "{refused:?}"
+                );
             }
             older.stop();
             cluster.devnet("start", node, &[]);
@@ -233,7 +279,10 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
                 releases().contains("\"newest_level\":1,")
             });
             let refused = cluster.fails(&["upgrade", "finalize"]);
-            assert!(refused.expect(5, "unsafe").stderr.contains(validator), "{refused:?}");
+            assert!(
+                refused.expect(5, "unsafe").stderr.contains(validator),
+                "{refused:?}"
+            );
             older.stop();
             cluster.devnet("start", validator, &[]);
             wait_until("its own release is back", LONG, || {
@@ -242,24 +291,45 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             });
         }
     });
-    let viewer = ["node", "token", "create", "--role", "viewer", "--name", "eve"];
+    let viewer = [
+        "node", "token", "create", "--role", "viewer", "--name", "eve",
+    ];
     cluster.fails(&viewer).expect(1, "unsupported");
     let skew = |findings: Value| findings.to_string().contains("VERSION_SKEW");
     assert!(skew(cluster.json_any(&["health"])));
-    cluster.wait_status("all is well", LONG, |s| is_at_rest(s) && status::slots(s, "data-4") == 0);
+    cluster.wait_status("all is well", LONG, |s| {
+        is_at_rest(s) && status::slots(s, "data-4") == 0
+    });
     cluster.run(&["upgrade", "finalize", "--dry-run"]);
     assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], 1);
     cluster.run(&["upgrade", "finalize"]);
-    assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], NEWEST);
+    assert_eq!(
+        cluster.json(&["upgrade", "status"])["feature_level"],
+        NEWEST
+    );
     assert!(!skew(cluster.json_any(&["health"])));
     // The new feature level enables the read-only viewer role.
     let (config, dir) = (cluster.user("viewer", "eve", &[]), cluster.path("eve"));
     let as_viewer = |args: &[&str]| wmall(&[&["--config", &config], args].concat());
-    for seen in [&["status"][..], &["capacity"], &["events"], &["job", "ls"], &["node", "ls"]] {
+    for seen in [
+        &["status"][..],
+        &["capacity"],
+        &["events"],
+        &["job", "ls"],
+        &["node", "ls"],
+    ] {
         let output = as_viewer(seen);
-        assert!(output.status.success(), "{seen:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{seen:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
-    for denied in [&["bucket", "create", "c"][..], &["get", "b/0", "-O", &dir], &["user", "ls"]] {
+    for denied in [
+        &["bucket", "create", "c"][..],
+        &["get", "b/0", "-O", &dir],
+        &["user", "ls"],
+    ] {
         assert_eq!(as_viewer(denied).status.code(), Some(77), "{denied:?}");
     }
     // After finalizing, no role can be rolled back.
@@ -267,10 +337,13 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
         cluster.devnet("stop", node, &[]);
         let why = OlderNode::spawn(&cluster, node).ended();
         assert!(
-            why.contains(&format!("{node} runs release")) && why.contains(&format!("at level {NEWEST}")),
+            why.contains(&format!("{node} runs release"))
+                && why.contains(&format!("at level {NEWEST}")),
             "{why}"
         );
         cluster.devnet("start", node, &[]);
     }
-    ["data-1", "metadata-1"].iter().for_each(|node| wait_for_level(&cluster, node, NEWEST));
+    ["data-1", "metadata-1"]
+        .iter()
+        .for_each(|node| wait_for_level(&cluster, node, NEWEST));
 }

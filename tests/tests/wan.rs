@@ -11,15 +11,23 @@ use wmall_tests::{bytes, skip, wait_until};
 const MIB: usize = 1 << 20;
 
 fn up(quality: Quality) -> Option<Sites> {
-    let can_run = rustix::process::geteuid().is_root() && std::path::Path::new("/dev/net/tun").exists();
-    skip::unless(can_run, "a simulated wide-area network needs root and /dev/net/tun")
-        .then(|| Sites::up(quality))
+    let can_run =
+        rustix::process::geteuid().is_root() && std::path::Path::new("/dev/net/tun").exists();
+    skip::unless(
+        can_run,
+        "a simulated wide-area network needs root and /dev/net/tun",
+    )
+    .then(|| Sites::up(quality))
 }
 
 #[track_caller]
 fn assert_reads(sites: &Sites, site: usize, name: &str, content: &[u8]) {
     let output = sites.attempt(site, &format!("-q get files/{name} -O -"));
-    assert!(output.stdout == content, "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.stdout == content,
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[track_caller]
@@ -58,7 +66,9 @@ fn wait_finding(sites: &Sites, site: usize, code: &str, text: &str) {
 #[test]
 #[ignore = "test-all: needs root"]
 fn store_gateway_and_chain_work_on_the_worst_supported_network() {
-    let Some(sites) = up(Quality::WORST) else { return };
+    let Some(sites) = up(Quality::WORST) else {
+        return;
+    };
     let [_, follower, _] = sites.leader_and_followers();
     let s3 = sites.start_gateway(follower);
     sites.start_chain();
@@ -69,8 +79,16 @@ fn store_gateway_and_chain_work_on_the_worst_supported_network() {
         sites.pay(follower);
     });
     sites.wait_repaired(follower);
-    assert!(copies(&sites, content.len(), || assert_reads(&sites, follower, "large", &content)) < 0.25);
-    assert!(copies(&sites, content.len(), || assert_reads(&sites, OFFICE, "large", &content)) < 1.9);
+    assert!(
+        copies(&sites, content.len(), || assert_reads(
+            &sites, follower, "large", &content
+        )) < 0.25
+    );
+    assert!(
+        copies(&sites, content.len(), || assert_reads(
+            &sites, OFFICE, "large", &content
+        )) < 1.9
+    );
     assert!(at(follower, || s3.call("GET /files/large").is(200)).body == content);
     let height = sites.pay(OFFICE);
     assert!(height < 10, "two payments took {height} blocks");
@@ -82,30 +100,54 @@ fn store_gateway_and_chain_work_on_the_worst_supported_network() {
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
-    let Some(sites) = up(Quality::CITIES) else { return };
+    let Some(sites) = up(Quality::CITIES) else {
+        return;
+    };
     sites.start_chain();
     let [leader, cut, third] = sites.leader_and_followers();
-    sites.join(cut, "--role client --name reader --scope files:read", "user init --dir reader");
+    sites.join(
+        cut,
+        "--role client --name reader --scope files:read",
+        "user init --dir reader",
+    );
     // The least privileged token is enough to see the links.
     let full_token = std::fs::read(sites.path("token")).unwrap();
-    std::fs::write(sites.path("token"), sites.run(OFFICE, "chain token tokens ops --role visitor")).unwrap();
+    std::fs::write(
+        sites.path("token"),
+        sites.run(OFFICE, "chain token tokens ops --role visitor"),
+    )
+    .unwrap();
     sites.wan.cut(&[[leader, cut]]);
     let pair = |role: &str| format!("{role}-{} and {role}-{}", leader.min(cut), leader.max(cut));
     wait_finding(&sites, third, "LINK_BROKEN", &pair("metadata"));
     wait_finding(&sites, third, "VALIDATOR_LINK_BROKEN", &pair("validator"));
     assert_writes_and_reads(&sites, cut);
-    wait_finding(&sites, cut, "VALIDATOR_LINK_BROKEN", &format!("validator-{cut}"));
+    wait_finding(
+        &sites,
+        cut,
+        "VALIDATOR_LINK_BROKEN",
+        &format!("validator-{cut}"),
+    );
     wait_finding(&sites, third, "LINK_BROKEN", &pair("data"));
     let links = sites.run(cut, "dashboard login");
-    let link = links.lines().find(|link| link.contains(&format!(":808{cut}/"))).unwrap();
+    let link = links
+        .lines()
+        .find(|link| link.contains(&format!(":808{cut}/")))
+        .unwrap();
     let dashboard = at(cut, || Reader::sign_in(link));
     wait_until("the site's dashboard names the link", LIMIT, || {
         at(cut, || dashboard.get("/").1).contains(&pair("metadata"))
     });
-    let config = wmall_client::ClientConfig::load(&sites.path("net/client.toml")).unwrap().chain.unwrap();
+    let config = wmall_client::ClientConfig::load(&sites.path("net/client.toml"))
+        .unwrap()
+        .chain
+        .unwrap();
     let network = wmall_client_light::Network::open(&config, LIMIT).unwrap();
-    let home =
-        at(cut, || tokio::runtime::Runtime::new().unwrap().block_on(network.home_or_nearest(leader - 1)));
+    let home = at(cut, || {
+        tokio::runtime::Runtime::new()
+            .unwrap()
+            .block_on(network.home_or_nearest(leader - 1))
+    });
     assert_ne!(home, leader - 1);
     for (node, code) in [
         (format!("data-{third}"), 5),
@@ -117,13 +159,20 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
         assert_eq!(output.status.code(), Some(code), "{node}: {output:?}");
     }
     let doctor = sites.json(third, "doctor").to_string();
-    assert!(doctor.contains("no connection") && doctor.contains("round trip 6"), "{doctor}");
+    assert!(
+        doctor.contains("no connection") && doctor.contains("round trip 6"),
+        "{doctor}"
+    );
     std::fs::write(sites.path("token"), full_token).unwrap();
     sites.pay(cut);
 
     // A forwarded call has the caller's rights, and not the follower's.
-    let reader =
-        |command: &str| sites.attempt(cut, &format!("--config reader/client.toml --timeout 5s {command}"));
+    let reader = |command: &str| {
+        sites.attempt(
+            cut,
+            &format!("--config reader/client.toml --timeout 5s {command}"),
+        )
+    };
     assert!(reader("get files/small -O -").status.success());
     assert!(String::from_utf8_lossy(&reader("rm files/small").stderr).contains("files:write"));
     sites.run(third, "node revoke reader");
@@ -135,12 +184,22 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
 #[test]
 #[ignore = "soak: needs root"]
 fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
-    let Some(sites) = up(Quality { mbit: 1000.0, loss: 0.0, ..Quality::WORST }) else { return };
+    let Some(sites) = up(Quality {
+        mbit: 1000.0,
+        loss: 0.0,
+        ..Quality::WORST
+    }) else {
+        return;
+    };
     let roles @ [leader, follower, _] = sites.leader_and_followers();
     // To save time, the lines are fast until the chunks are sent.
     let mut command = sites.command("-q put - files/many --chunk-size 64K");
     let mut put = at(leader, || command.stdin(Stdio::piped()).spawn()).unwrap();
-    put.stdin.as_mut().unwrap().write_all(&bytes(2, 4000 << 16)).unwrap();
+    put.stdin
+        .as_mut()
+        .unwrap()
+        .write_all(&bytes(2, 4000 << 16))
+        .unwrap();
     sites.wan.set(Quality::WORST);
     assert!(put.wait().unwrap().success());
     assert_eq!(sites.leader_and_followers(), roles);
@@ -148,7 +207,9 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
     sites.start_chain();
     let lost = ["metadata", "data", "validator"].map(|role| format!("{role}-{leader}"));
     lost.iter().for_each(|node| sites.kill(node));
-    wait_until("another member leads", LIMIT, || sites.attempt(follower, "bucket ls").status.success());
+    wait_until("another member leads", LIMIT, || {
+        sites.attempt(follower, "bucket ls").status.success()
+    });
     let content = sites.random_file("large", 12 * MIB);
     sites.run(OFFICE, "put large files/large");
     sites.pay(follower);
@@ -163,25 +224,41 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
     sites.wait_validators("the wiped validator catches up", |status| {
         status["final_height"].as_u64() >= Some(height)
     });
-    assert!(copies(&sites, content.len(), || assert_reads(&sites, leader, "large", &content)) < 0.25);
+    assert!(
+        copies(&sites, content.len(), || assert_reads(
+            &sites, leader, "large", &content
+        )) < 0.25
+    );
 }
 
 #[test]
 #[ignore = "soak: needs root"]
 fn reads_are_current_after_each_partition() {
-    let Some(sites) = up(Quality { loss: 0.01, ..Quality::CITIES }) else { return };
-    let rounds = std::env::var("WMALL_ROUNDS").map_or(3, |rounds| rounds.parse::<usize>().unwrap().min(20));
+    let Some(sites) = up(Quality {
+        loss: 0.01,
+        ..Quality::CITIES
+    }) else {
+        return;
+    };
+    let rounds =
+        std::env::var("WMALL_ROUNDS").map_or(3, |rounds| rounds.parse::<usize>().unwrap().min(20));
     for round in 0..rounds {
         let [leader, first, second] = sites.leader_and_followers();
         let cuts = [[leader, first], [leader, second]];
         sites.wan.cut(&cuts[..2 - round % 2]);
         let content = sites.random_file("value", 100);
         wait_until("the majority writes", LIMIT, || {
-            sites.attempt(second, "put value files/value").status.success()
+            sites
+                .attempt(second, "put value files/value")
+                .status
+                .success()
         });
         // A deposed leader still believes that it leads.
         let read = sites.attempt(leader, "-q --timeout 3s get files/value -O -");
-        assert!(!read.status.success() || read.stdout == content, "round {round} read an old value");
+        assert!(
+            !read.status.success() || read.stdout == content,
+            "round {round} read an old value"
+        );
         assert_reads(&sites, first, "value", &content);
         assert_reads(&sites, OFFICE, "value", &content);
         sites.wan.cut(&[]);
@@ -192,7 +269,9 @@ fn reads_are_current_after_each_partition() {
 #[test]
 #[ignore = "soak: needs root"]
 fn health_warns_about_a_site_that_the_store_cannot_lose() {
-    let Some(sites) = up(Quality::CITIES) else { return };
+    let Some(sites) = up(Quality::CITIES) else {
+        return;
+    };
     sites.run(1, "pool create single --scheme 1x");
     wait_finding(&sites, OFFICE, "SITE_CRITICAL", "data-2, metadata-2");
 }
@@ -201,17 +280,29 @@ fn health_warns_about_a_site_that_the_store_cannot_lose() {
 #[ignore = "soak: needs root"]
 fn the_mailbox_works_on_the_worst_supported_network() {
     const SENDERS: usize = 3;
-    let Some(sites) = up(Quality::WORST) else { return };
+    let Some(sites) = up(Quality::WORST) else {
+        return;
+    };
     sites.start_chain();
     let url = sites.start_mailbox(OFFICE);
     let message = |user: &str, command: &str| {
         let started = std::time::Instant::now();
-        let output = sites.run(OFFICE, &format!("message {command} --key {user}.key --mailbox {url}"));
-        println!("{}: {:.1?}", command.split(' ').next().unwrap(), started.elapsed());
+        let output = sites.run(
+            OFFICE,
+            &format!("message {command} --key {user}.key --mailbox {url}"),
+        );
+        println!(
+            "{}: {:.1?}",
+            command.split(' ').next().unwrap(),
+            started.elapsed()
+        );
         output
     };
     let [payer, payee] = ["payer", "payee"].map(|user| sites.key(user).account().address());
-    sites.run(OFFICE, &format!("chain allowance grant {payee} --key payer.key"));
+    sites.run(
+        OFFICE,
+        &format!("chain allowance grant {payee} --key payer.key"),
+    );
     sites.run(OFFICE, "message register --key payer.key");
     sites.run(OFFICE, "message register --key payee.key");
     message("payee", &format!("follow {payer}"));
@@ -222,5 +313,12 @@ fn the_mailbox_works_on_the_worst_supported_network() {
     std::thread::scope(|scope| (0..SENDERS).for_each(|_| drop(scope.spawn(send))));
     assert_eq!(message("payee", "ls").matches(&text).count(), 1 + SENDERS);
     let findings = sites.json(OFFICE, &format!("health --mailbox {url}"));
-    assert!(findings.as_array().unwrap().iter().all(|one| one["code"] != "MAILBOX_FAILING"), "{findings}");
+    assert!(
+        findings
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|one| one["code"] != "MAILBOX_FAILING"),
+        "{findings}"
+    );
 }

@@ -11,14 +11,27 @@ use crate::small::CLIENTS;
 
 const NODES: usize = 3;
 
-pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut Report) -> Result<()> {
-    let name = format!("Garage {}, {}, S3", release(garage)?, if fsync { "fsync" } else { "no fsync" });
+pub(super) async fn run(
+    garage: &Path,
+    folder: &Path,
+    fsync: bool,
+    report: &mut Report,
+) -> Result<()> {
+    let name = format!(
+        "Garage {}, {}, S3",
+        release(garage)?,
+        if fsync { "fsync" } else { "no fsync" }
+    );
     let (_processes, clients) = up(garage, folder, fsync).await?;
     s3::run(&clients, &name, report).await
 }
 
 /// Starts a cluster with a bucket, and returns its clients.
-pub(super) async fn up(garage: &Path, folder: &Path, fsync: bool) -> Result<(Processes, s3::Clients)> {
+pub(super) async fn up(
+    garage: &Path,
+    folder: &Path,
+    fsync: bool,
+) -> Result<(Processes, s3::Clients)> {
     let (rpc, s3_ports): ([u16; NODES], [u16; NODES]) = (ports()?, ports()?);
     let nodes = [0, 1, 2].map(|node| Node {
         site: None,
@@ -62,7 +75,9 @@ pub(super) async fn start(
         std::fs::create_dir_all(&home)?;
         std::fs::write(home.join("garage.toml"), config(place, fsync))?;
         let mut command = Command::new(garage);
-        command.args(["-c", "garage.toml", "server"]).current_dir(&home);
+        command
+            .args(["-c", "garage.toml", "server"])
+            .current_dir(&home);
         place.run(|| processes.start(&mut command, &folder.join(format!("{node}.log"))))?;
     }
     let on = |node: usize, arguments: &str| {
@@ -70,32 +85,60 @@ pub(super) async fn start(
         let arguments: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
         async move {
             let mut command = Command::new(garage);
-            let output = nodes[node]
-                .run(|| command.args(["-c", "garage.toml"]).args(&arguments).current_dir(home).output())?;
+            let output = nodes[node].run(|| {
+                command
+                    .args(["-c", "garage.toml"])
+                    .args(&arguments)
+                    .current_dir(home)
+                    .output()
+            })?;
             let error = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.success(), "garage {}: {error}", arguments.join(" "));
+            ensure!(
+                output.status.success(),
+                "garage {}: {error}",
+                arguments.join(" ")
+            );
             Ok(String::from_utf8(output.stdout)?)
         }
     };
     until(|| on(0, "status")).await?;
     for (node, Node { site, rpc, .. }) in nodes.iter().enumerate() {
         let id = until(|| on(node, "node id -q")).await?;
-        let key = id.split('@').next().context("the node printed no ID")?.trim().to_owned();
+        let key = id
+            .split('@')
+            .next()
+            .context("the node printed no ID")?
+            .trim()
+            .to_owned();
         if node > 0 {
             until(|| on(0, &format!("node connect {key}@{rpc}"))).await?;
         }
         let role = if node < NODES { "-c 20G" } else { "--gateway" };
-        until(|| on(0, &format!("layout assign -z site-{} {role} {key}", site.unwrap_or(0)))).await?;
+        until(|| {
+            on(
+                0,
+                &format!("layout assign -z site-{} {role} {key}", site.unwrap_or(0)),
+            )
+        })
+        .await?;
     }
     on(0, "layout apply --version 1").await?;
     let key = until(|| on(0, "key create bench")).await?;
     let field = |label: &str| {
         let line = key.lines().find_map(|line| line.trim().strip_prefix(label));
-        line.map(|value| value.trim().to_owned()).with_context(|| format!("no {label} in {key}"))
+        line.map(|value| value.trim().to_owned())
+            .with_context(|| format!("no {label} in {key}"))
     };
     let (id, secret) = (field("Key ID:")?, field("Secret key:")?);
     until(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
-    on(0, &format!("bucket allow --read --write --owner {} --key {id}", s3::BUCKET)).await?;
+    on(
+        0,
+        &format!(
+            "bucket allow --read --write --owner {} --key {id}",
+            s3::BUCKET
+        ),
+    )
+    .await?;
     // Garage writes a response's header and body separately. With Nagle's algorithm, the body of a small get waits
     // 40 ms for the client's delayed acknowledgement.
     processes.disable_nagle()?;
@@ -104,15 +147,29 @@ pub(super) async fn start(
 
 /// Returns Garage's version. The conda-forge build reports only a commit, so its package record is read first.
 pub(super) fn release(garage: &Path) -> Result<String> {
-    let records = garage.parent().into_iter().flat_map(|bin| std::fs::read_dir(bin.join("../conda-meta")));
+    let records = garage
+        .parent()
+        .into_iter()
+        .flat_map(|bin| std::fs::read_dir(bin.join("../conda-meta")));
     // `garage-2.2.0-BUILD.json`
     let packaged = records.flatten().flatten().find_map(|record| {
-        Some(record.file_name().to_str()?.strip_prefix("garage-")?.split('-').next()?.to_owned())
+        Some(
+            record
+                .file_name()
+                .to_str()?
+                .strip_prefix("garage-")?
+                .split('-')
+                .next()?
+                .to_owned(),
+        )
     });
     // `garage cargo:2.2.0 [features: …]`
     let printed = version(garage, "--version")?;
-    let printed =
-        printed.split_whitespace().nth(1).unwrap_or("(unknown version)").trim_start_matches("cargo:");
+    let printed = printed
+        .split_whitespace()
+        .nth(1)
+        .unwrap_or("(unknown version)")
+        .trim_start_matches("cargo:");
     Ok(packaged.unwrap_or_else(|| printed.into()))
 }
 

@@ -31,15 +31,20 @@ pub(crate) async fn run(folder: &Path, report: &mut Report) -> Result<()> {
     for fsync in [false, true] {
         let with = if fsync { "fsync" } else { "no fsync" };
         let weed = match program("weed") {
-            Some(weed) => {
-                seaweed::run(&weed, &folder.join(format!("weed-{fsync}")), fsync, report).await.err()
-            }
+            Some(weed) => seaweed::run(&weed, &folder.join(format!("weed-{fsync}")), fsync, report)
+                .await
+                .err(),
             None => Some(anyhow!("missing")),
         };
         let garage = match program("garage") {
-            Some(garage) => {
-                garage::run(&garage, &folder.join(format!("garage-{fsync}")), fsync, report).await.err()
-            }
+            Some(garage) => garage::run(
+                &garage,
+                &folder.join(format!("garage-{fsync}")),
+                fsync,
+                report,
+            )
+            .await
+            .err(),
             None => Some(anyhow!("missing")),
         };
         // Report a failure as a table row, so that the other results are not lost.
@@ -62,13 +67,19 @@ pub(crate) async fn seaweed_native(directory: &Path, files: usize) -> Result<[f6
 
 /// Finds a program in `PATH`.
 fn program(name: &str) -> Option<PathBuf> {
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
+    std::env::split_paths(&std::env::var_os("PATH")?)
+        .map(|dir| dir.join(name))
+        .find(|path| path.is_file())
 }
 
 /// Returns the first line that `program` prints when run with `argument`.
 fn version(program: &Path, argument: &str) -> Result<String> {
     let output = Command::new(program).arg(argument).output()?;
-    Ok(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned())
+    Ok(String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .to_owned())
 }
 
 /// Child processes that are killed on drop.
@@ -79,7 +90,8 @@ impl Processes {
     /// Starts a process with its output redirected to `log`.
     fn start(&mut self, command: &mut Command, log: &Path) -> Result<()> {
         let log = File::create(log)?;
-        self.0.push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
+        self.0
+            .push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
         Ok(())
     }
 
@@ -93,7 +105,11 @@ impl Processes {
                 let copy = pidfd_getfd(&process, number, PidfdGetfdFlags::empty());
                 sockets += usize::from(copy.and_then(|copy| set_tcp_nodelay(copy, true)).is_ok());
             }
-            ensure!(sockets > 0, "cannot set TCP_NODELAY in process {}", child.id());
+            ensure!(
+                sockets > 0,
+                "cannot set TCP_NODELAY in process {}",
+                child.id()
+            );
         }
         Ok(())
     }
@@ -110,8 +126,9 @@ impl Drop for Processes {
 
 /// Returns `N` ports that were free at the time of the call.
 fn ports<const N: usize>() -> Result<[u16; N]> {
-    let bound: Vec<TcpListener> =
-        (0..N).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
+    let bound: Vec<TcpListener> = (0..N)
+        .map(|_| TcpListener::bind("127.0.0.1:0"))
+        .collect::<Result<_, _>>()?;
     let mut ports = [0; N];
     for (port, listener) in ports.iter_mut().zip(&bound) {
         *port = listener.local_addr()?.port();
@@ -132,6 +149,14 @@ async fn until<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F)
 }
 
 fn add(report: &mut Report, name: &str, small: &Small) {
-    report.rate(&format!("put of 16 KiB, 32 clients, {name}"), &small.puts, 0.0);
-    report.rate(&format!("get of 16 KiB, 32 clients, {name}"), &small.gets, 0.0);
+    report.rate(
+        &format!("put of 16 KiB, 32 clients, {name}"),
+        &small.puts,
+        0.0,
+    );
+    report.rate(
+        &format!("get of 16 KiB, 32 clients, {name}"),
+        &small.gets,
+        0.0,
+    );
 }

@@ -50,7 +50,8 @@ pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Repo
 /// Uploads the object `large` in parts, and returns the bytes per second.
 pub(super) async fn put_large(store: &AmazonS3) -> Result<f64> {
     let started = Instant::now();
-    let mut upload = WriteMultipart::new_with_chunk_size(store.put_multipart(&"large".into()).await?, PART);
+    let mut upload =
+        WriteMultipart::new_with_chunk_size(store.put_multipart(&"large".into()).await?, PART);
     let (mut source, mut part) = (Generated::new(7, LARGE), vec![0; 1 << 20]);
     loop {
         let read = source.read(&mut part).await?;
@@ -67,7 +68,10 @@ pub(super) async fn put_large(store: &AmazonS3) -> Result<f64> {
 /// Downloads the object `large` with one request, and returns the bytes per second.
 pub(super) async fn get_large(store: &AmazonS3) -> Result<f64> {
     let started = Instant::now();
-    ensure!(length(store, &"large".into()).await? == LARGE, "the downloaded file has the wrong length");
+    ensure!(
+        length(store, &"large".into()).await? == LARGE,
+        "the downloaded file has the wrong length"
+    );
     Ok(LARGE as f64 / started.elapsed().as_secs_f64())
 }
 
@@ -81,7 +85,9 @@ async fn length(store: &AmazonS3, path: &Path) -> Result<u64> {
 }
 
 pub(super) async fn put(store: Arc<AmazonS3>, name: String) -> Result<()> {
-    store.put(&Path::from(name.as_str()), small::content(&name).into()).await?;
+    store
+        .put(&Path::from(name.as_str()), small::content(&name).into())
+        .await?;
     Ok(())
 }
 

@@ -36,16 +36,35 @@ fn address([port, grpc]: [u16; 2]) -> String {
 impl<'a> Seaweed<'a> {
     /// Starts a master and three volume servers, and returns a client for their native API.
     async fn up(weed: &'a Path, directory: &'a Path, fsync: bool) -> Result<(Self, NativeClient)> {
-        let mut cluster = Self { weed, directory, processes: Processes::default(), master: ports()? };
+        let mut cluster = Self {
+            weed,
+            directory,
+            processes: Processes::default(),
+            master: ports()?,
+        };
         let copies = format!("-defaultReplication={COPIES}");
-        cluster.start("master", cluster.master, &["-mdir=.", &copies, "-volumeSizeLimitMB=1024"])?;
+        cluster.start(
+            "master",
+            cluster.master,
+            &["-mdir=.", &copies, "-volumeSizeLimitMB=1024"],
+        )?;
         let master = format!("-master={}", address(cluster.master));
         for server in 1..=3 {
-            cluster.start(&format!("volume-{server}"), ports()?, &["-dir=.", "-max=30", &master])?;
+            cluster.start(
+                &format!("volume-{server}"),
+                ports()?,
+                &["-dir=.", "-max=30", &master],
+            )?;
         }
-        let client =
-            NativeClient { master: cluster.master[0], fsync, client: Client::new(), files: Arc::default() };
-        until(|| client.assign()).await.context("no volume server has joined")?;
+        let client = NativeClient {
+            master: cluster.master[0],
+            fsync,
+            client: Client::new(),
+            files: Arc::default(),
+        };
+        until(|| client.assign())
+            .await
+            .context("no volume server has joined")?;
         Ok((cluster, client))
     }
 
@@ -53,20 +72,40 @@ impl<'a> Seaweed<'a> {
         let home = self.directory.join(role);
         std::fs::create_dir_all(&home)?;
         let mut command = Command::new(self.weed);
-        command.arg(role.split('-').next().unwrap_or(role)).args(arguments).current_dir(&home);
+        command
+            .arg(role.split('-').next().unwrap_or(role))
+            .args(arguments)
+            .current_dir(&home);
         command.args([format!("-port={port}"), format!("-port.grpc={grpc}")]);
-        command.env("AWS_ACCESS_KEY_ID", CREDENTIALS.0).env("AWS_SECRET_ACCESS_KEY", CREDENTIALS.1);
+        command
+            .env("AWS_ACCESS_KEY_ID", CREDENTIALS.0)
+            .env("AWS_SECRET_ACCESS_KEY", CREDENTIALS.1);
         // The S3 gateway takes only a bind address, not `-ip`.
-        command.arg(if role == "s3" { "-ip.bind=127.0.0.1" } else { "-ip=127.0.0.1" });
-        self.processes.start(&mut command, &self.directory.join(format!("{role}.log")))
+        command.arg(if role == "s3" {
+            "-ip.bind=127.0.0.1"
+        } else {
+            "-ip=127.0.0.1"
+        });
+        self.processes
+            .start(&mut command, &self.directory.join(format!("{role}.log")))
     }
 }
 
-pub(super) async fn run(weed: &Path, directory: &Path, fsync: bool, report: &mut Report) -> Result<()> {
-    let name = format!("{}, {}", short_version(weed)?, if fsync { "fsync" } else { "no fsync" });
+pub(super) async fn run(
+    weed: &Path,
+    directory: &Path,
+    fsync: bool,
+    report: &mut Report,
+) -> Result<()> {
+    let name = format!(
+        "{}, {}",
+        short_version(weed)?,
+        if fsync { "fsync" } else { "no fsync" }
+    );
     let (_processes, clients, native) = with_s3(weed, directory, fsync).await?;
     s3::run(&clients, &format!("{name}, S3"), report).await?;
-    let small = small::measure(&vec![native; CLIENTS], NativeClient::put, NativeClient::get).await?;
+    let small =
+        small::measure(&vec![native; CLIENTS], NativeClient::put, NativeClient::get).await?;
     add(report, &format!("{name}, native HTTP"), &small);
     Ok(())
 }
@@ -84,10 +123,15 @@ pub(super) async fn with_s3(
     let shell = async |command: String| run_in_shell(weed, &master, &command);
     until(|| shell(format!("s3.bucket.create -name {}", s3::BUCKET))).await?;
     if fsync {
-        shell(format!("fs.configure -locationPrefix=/buckets/{} -fsync -apply", s3::BUCKET)).await?;
+        shell(format!(
+            "fs.configure -locationPrefix=/buckets/{} -fsync -apply",
+            s3::BUCKET
+        ))
+        .await?;
     }
-    let clients: Vec<_> =
-        (0..CLIENTS).map(|_| s3::client(gateway[0], "us-east-1", CREDENTIALS)).collect::<Result<_>>()?;
+    let clients: Vec<_> = (0..CLIENTS)
+        .map(|_| s3::client(gateway[0], "us-east-1", CREDENTIALS))
+        .collect::<Result<_>>()?;
     Ok((cluster.processes, clients, native))
 }
 
@@ -106,7 +150,10 @@ fn short_version(weed: &Path) -> Result<String> {
     let line = version(weed, "version")?;
     // `version 30GB 4.18 …`
     let number = line.split_whitespace().find(|word| word.contains('.'));
-    Ok(format!("SeaweedFS {}", number.unwrap_or("(unknown version)")))
+    Ok(format!(
+        "SeaweedFS {}",
+        number.unwrap_or("(unknown version)")
+    ))
 }
 
 fn run_in_shell(weed: &Path, master: &str, command: &str) -> Result<()> {
@@ -116,11 +163,18 @@ fn run_in_shell(weed: &Path, master: &str, command: &str) -> Result<()> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    shell.stdin.take().context("no stdin")?.write_all(format!("{command}\n").as_bytes())?;
+    shell
+        .stdin
+        .take()
+        .context("no stdin")?
+        .write_all(format!("{command}\n").as_bytes())?;
     let output = shell.wait_with_output()?;
-    let said =
-        String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success() && !said.contains("error:"), "{command}: {said}");
+    let said = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        output.status.success() && !said.contains("error:"),
+        "{command}: {said}"
+    );
     Ok(())
 }
 
@@ -140,7 +194,9 @@ impl NativeClient {
         let answer = self.client.get(url).send().await?.bytes().await?;
         let answer: serde_json::Value = serde_json::from_slice(&answer)?;
         let part = |key: &str| {
-            answer[key].as_str().with_context(|| format!("the master assigned no location: {answer}"))
+            answer[key]
+                .as_str()
+                .with_context(|| format!("the master assigned no location: {answer}"))
         };
         Ok(format!("http://{}/{}", part("url")?, part("fid")?))
     }
@@ -149,9 +205,18 @@ impl NativeClient {
         let place = self.assign().await?;
         let url = format!("{place}{}", if self.fsync { "?fsync=true" } else { "" });
         let form = "application/octet-stream";
-        let put = self.client.put(url).header("content-type", form).body(small::content(&name));
+        let put = self
+            .client
+            .put(url)
+            .header("content-type", form)
+            .body(small::content(&name));
         let answer = put.send().await?;
-        ensure!(answer.status().is_success(), "{}: {}", place, answer.text().await?);
+        ensure!(
+            answer.status().is_success(),
+            "{}: {}",
+            place,
+            answer.text().await?
+        );
         if let Ok(mut files) = self.files.lock() {
             files.insert(name, place);
         }
@@ -159,9 +224,20 @@ impl NativeClient {
     }
 
     async fn get(self, name: String) -> Result<()> {
-        let place = self.files.lock().ok().and_then(|files| files.get(&name).cloned());
-        let answer = self.client.get(place.context("the file was never uploaded")?).send().await?;
-        ensure!(answer.bytes().await?.len() == SIZE, "the downloaded file has the wrong length");
+        let place = self
+            .files
+            .lock()
+            .ok()
+            .and_then(|files| files.get(&name).cloned());
+        let answer = self
+            .client
+            .get(place.context("the file was never uploaded")?)
+            .send()
+            .await?;
+        ensure!(
+            answer.bytes().await?.len() == SIZE,
+            "the downloaded file has the wrong length"
+        );
         Ok(())
     }
 }

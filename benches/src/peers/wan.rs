@@ -39,7 +39,10 @@ fn mbit(length: usize, mut transfer: impl FnMut()) -> f64 {
 /// Returns the slope of the median time between two delays, in which processor and disk time cancel out.
 fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
     let [far, near] = [120, 60].map(|round_trip_ms| {
-        wan.set(Quality { round_trip_ms, ..Quality::CITIES });
+        wan.set(Quality {
+            round_trip_ms,
+            ..Quality::CITIES
+        });
         median_seconds(SAMPLES, |sample| work(round_trip_ms + sample))
     });
     (far - near) / 0.060
@@ -64,7 +67,10 @@ fn download_with_bbr(content: &[u8]) {
     rustix::net::sockopt::set_tcp_congestion(&listener, "bbr").expect("the kernel has no BBR");
     std::thread::scope(|scope| {
         scope.spawn(|| listener.accept().unwrap().0.write_all(content).unwrap());
-        at(OFFICE, || TcpStream::connect(listener.local_addr()?)?.read_to_end(&mut Vec::new())).unwrap();
+        at(OFFICE, || {
+            TcpStream::connect(listener.local_addr()?)?.read_to_end(&mut Vec::new())
+        })
+        .unwrap();
     });
 }
 
@@ -72,8 +78,12 @@ fn download_with_bbr(content: &[u8]) {
 fn s3_round_trips(wan: &Wan, site: usize, s3: &S3, bucket: &str) -> [f64; 2] {
     at(site, || {
         [
-            round_trips(wan, |n| drop(s3.put(&format!("/{bucket}/s3-{n}"), &bytes(n, SMALL)))),
-            round_trips(wan, |n| drop(s3.call(&format!("GET /{bucket}/s3-{n}")).is(200))),
+            round_trips(wan, |n| {
+                drop(s3.put(&format!("/{bucket}/s3-{n}"), &bytes(n, SMALL)))
+            }),
+            round_trips(wan, |n| {
+                drop(s3.call(&format!("GET /{bucket}/s3-{n}")).is(200))
+            }),
         ]
     })
 }
@@ -94,7 +104,9 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
             "% of the file",
         );
     };
-    traffic("a put", 220.0, &|| drop(sites.run(site, "put large files/large")));
+    traffic("a put", 220.0, &|| {
+        drop(sites.run(site, "put large files/large"))
+    });
     traffic("a get beside a copy", 2.0, &|| get(site));
     traffic("a get without a copy", 115.0, &|| get(OFFICE));
     sites.kill(&format!("data-{other}"));
@@ -106,7 +118,10 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         sites.wait_repaired(site);
     });
     for (loss, wanted) in LOSSES {
-        sites.wan.set(Quality { loss, ..Quality::CITIES });
+        sites.wan.set(Quality {
+            loss,
+            ..Quality::CITIES
+        });
         let tcp = mbit(LARGE, || download_with_bbr(&content));
         let own = mbit(LARGE, || get(OFFICE));
         let what = format!("get of 32 MiB at {}% loss", 100.0 * loss);
@@ -139,12 +154,16 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
         sites.random_file("small", SMALL);
         sites.run(site, &format!("put small files/{n}"));
     });
-    let get = round_trips(wan, |n| drop(sites.run(site, &format!("get files/{n} -O /dev/null"))));
+    let get = round_trips(wan, |n| {
+        drop(sites.run(site, &format!("get files/{n} -O /dev/null")))
+    });
     // The payer is not at the site of its account's home validator.
     let payer = sites.key("payer");
     let away = (usize::from(payer.account().0[0]) + 1) % SITES.len() + 1;
     let by_cli = round_trips(wan, |_| _ = sites.pay(away));
-    let config = ClientConfig::load(&sites.path("net/client.toml"))?.chain.context("no chain")?;
+    let config = ClientConfig::load(&sites.path("net/client.toml"))?
+        .chain
+        .context("no chain")?;
     let chain = ChainClient::new(&config, Duration::from_secs(60))?;
     let transfer = wmall_chain_runtime::assets::Act::Transfer {
         asset: wmall_ledger::AssetId(0),
@@ -154,7 +173,14 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
     let by_sdk = at(away, || {
         let runtime = Runtime::new().unwrap();
         round_trips(wan, |_| {
-            assert_eq!(runtime.block_on(chain.act(&payer, transfer.clone())).unwrap().receipt.code, 0)
+            assert_eq!(
+                runtime
+                    .block_on(chain.act(&payer, transfer.clone()))
+                    .unwrap()
+                    .receipt
+                    .code,
+                0
+            )
         })
     });
     for (what, figure, wanted) in [
@@ -174,29 +200,64 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
 fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) -> Result<()> {
     let program = super::program("garage").context("not installed; run `make peers`")?;
     let wan = Wan::up(Quality::CITIES);
-    let nodes = SITES.map(|site| Node { site: Some(site), rpc: format!("{}:3901", ip(site)), s3: 3900 });
-    let (_processes, key) = Runtime::new()?.block_on(garage::start(&program, directory, true, &nodes))?;
+    let nodes = SITES.map(|site| Node {
+        site: Some(site),
+        rpc: format!("{}:3901", ip(site)),
+        s3: 3900,
+    });
+    let (_processes, key) =
+        Runtime::new()?.block_on(garage::start(&program, directory, true, &nodes))?;
     // It prefers near nodes once it has measured them.
     std::thread::sleep(Duration::from_secs(20));
-    let s3 = S3 { address: "127.0.0.1:3900".into(), key: Some(key), region: "garage" };
-    let tcp = at(1, || std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control"))?;
+    let s3 = S3 {
+        address: "127.0.0.1:3900".into(),
+        key: Some(key),
+        region: "garage",
+    };
+    let tcp = at(1, || {
+        std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control")
+    })?;
     let name = format!("Garage {} over {}", garage::release(&program)?, tcp.trim());
     let mut add = |what: &str, figure: f64, unit: &str| {
-        report.plain(&format!("{name}: {what}"), &format!("{figure:.1} {unit}"), "")
+        report.plain(
+            &format!("{name}: {what}"),
+            &format!("{figure:.1} {unit}"),
+            "",
+        )
     };
     add("idle traffic", kilobytes_per_second(&wan, 20), "kB/s");
     let [put, get] = s3_round_trips(&wan, 2, &s3, "bench");
     add("S3 GET", get, "round trips");
     add("S3 PUT", put, "round trips");
     let get = |site, name: &str| drop(at(site, || s3.call(&format!("GET /bench/{name}")).is(200)));
-    let put = |name: &str, content: &[u8]| drop(at(2, || s3.put(&format!("/bench/{name}"), content)));
-    add("traffic of a put", 100.0 * copies(&wan, || put("large", content)), "% of the file");
-    add("traffic of a get beside a copy", 100.0 * copies(&wan, || get(2, "large")), "% of the file");
-    add("traffic of a get without a copy", 100.0 * copies(&wan, || get(OFFICE, "large")), "% of the file");
+    let put =
+        |name: &str, content: &[u8]| drop(at(2, || s3.put(&format!("/bench/{name}"), content)));
+    add(
+        "traffic of a put",
+        100.0 * copies(&wan, || put("large", content)),
+        "% of the file",
+    );
+    add(
+        "traffic of a get beside a copy",
+        100.0 * copies(&wan, || get(2, "large")),
+        "% of the file",
+    );
+    add(
+        "traffic of a get without a copy",
+        100.0 * copies(&wan, || get(OFFICE, "large")),
+        "% of the file",
+    );
     for (loss, _) in LOSSES {
-        wan.set(Quality { loss, ..Quality::CITIES });
+        wan.set(Quality {
+            loss,
+            ..Quality::CITIES
+        });
         let seconds = median_seconds(1, |_| get(OFFICE, "large"));
-        add(&format!("get of 32 MiB at {}% loss", 100.0 * loss), LARGE as f64 * 8e-6 / seconds, "Mbit/s");
+        add(
+            &format!("get of 32 MiB at {}% loss", 100.0 * loss),
+            LARGE as f64 * 8e-6 / seconds,
+            "Mbit/s",
+        );
     }
     Ok(())
 }

@@ -63,8 +63,17 @@ pub struct ChangeView {
 impl ChangeView {
     /// Describes a change by `units`, which is negative for a debit.
     pub fn new(asset: u32, units: i128, balance: Option<u64>) -> Self {
-        let direction = if units < 0 { Direction::Out } else { Direction::In };
-        Self { asset, direction, units: units.unsigned_abs() as u64, balance }
+        let direction = if units < 0 {
+            Direction::Out
+        } else {
+            Direction::In
+        };
+        Self {
+            asset,
+            direction,
+            units: units.unsigned_abs() as u64,
+            balance,
+        }
     }
 }
 

@@ -7,9 +7,14 @@ pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let width = usize::from(decimals);
     let why = if text.contains(',') {
-        format!("{text:?} has a comma, which is ambiguous between thousands and decimals; write 1000 or 2.50")
+        format!(
+            "{text:?} has a comma, which is ambiguous between thousands and decimals; write 1000 or 2.50"
+        )
     } else if whole.len() + fraction.len() == 0
-        || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit())
+        || !whole
+            .bytes()
+            .chain(fraction.bytes())
+            .all(|byte| byte.is_ascii_digit())
     {
         format!("{text:?} is not an amount; write digits with an optional point, such as 2.50")
     } else if fraction.len() > width {
@@ -17,7 +22,10 @@ pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
     } else {
         match format!("0{whole}{fraction:0<width$}").parse() {
             Ok(units) => return Ok(units),
-            Err(_) => format!("{text:?} is too large: the maximum is {}", show_amount(u64::MAX, decimals)),
+            Err(_) => format!(
+                "{text:?} is too large: the maximum is {}",
+                show_amount(u64::MAX, decimals)
+            ),
         }
     };
     Err(why)

@@ -4,7 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wmall_chain_base::Hex;
-use wmall_chain_runtime::{Message, decode_act, decode_event, describe, description, explain, result_code};
+use wmall_chain_runtime::{
+    Message, decode_act, decode_event, describe, description, explain, result_code,
+};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{Event, Receipt, Transaction};
 
@@ -89,13 +91,25 @@ impl DecodedView {
         let events = receipt.events.iter().map(Into::into).collect();
         Self {
             transaction: transaction.map(Into::into),
-            receipt: DecodedReceipt { id: id.into(), code, name, reason, fee, events },
+            receipt: DecodedReceipt {
+                id: id.into(),
+                code,
+                name,
+                reason,
+                fee,
+                events,
+            },
         }
     }
 }
 
 impl From<&Transaction> for DecodedTransaction {
-    fn from(Transaction { unsigned, signatures }: &Transaction) -> Self {
+    fn from(
+        Transaction {
+            unsigned,
+            signatures,
+        }: &Transaction,
+    ) -> Self {
         let (module, action) = decode_act(&unsigned.body).unzip();
         Self {
             sender: unsigned.sender.into(),
@@ -116,6 +130,10 @@ impl From<&Transaction> for DecodedTransaction {
 impl From<&Event> for DecodedEvent {
     fn from(event: &Event) -> Self {
         let (module, data) = decode_event(event).unzip();
-        Self { module: module.map(Into::into), topic: event.topic.clone(), data: data.unwrap_or_default() }
+        Self {
+            module: module.map(Into::into),
+            topic: event.topic.clone(),
+            data: data.unwrap_or_default(),
+        }
     }
 }

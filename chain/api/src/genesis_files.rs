@@ -53,7 +53,9 @@ impl GenesisFiles {
         let genesis = self.0.load()?;
         match launch(&genesis, &self.sections()?, &BTreeMap::new()) {
             // The fee asset may come from the predecessor's state.
-            Err(BadGenesis::Parameters(BadParameters::Fees(_))) if genesis.predecessor.is_some() => {
+            Err(BadGenesis::Parameters(BadParameters::Fees(_)))
+                if genesis.predecessor.is_some() =>
+            {
                 Ok(genesis)
             }
             launched => Ok(launched.map(|_| genesis)?),
@@ -81,12 +83,18 @@ mod tests {
             predecessor: None,
             time_ms: 1_766_000_000_000,
             parameters: ParametersView::from(&Parameters::default()),
-            council: CouncilEntry { threshold: 1, keys: vec![Hex(keys[0].public())] },
+            council: CouncilEntry {
+                threshold: 1,
+                keys: vec![Hex(keys[0].public())],
+            },
             assets: vec![AssetEntry {
                 name: "points".into(),
                 decimals: 2,
                 issuer: keys[0].account().into(),
-                balances: vec![BalanceEntry { account: keys[1].account().into(), units: 5 }],
+                balances: vec![BalanceEntry {
+                    account: keys[1].account().into(),
+                    units: 5,
+                }],
             }],
         }
     }
@@ -94,7 +102,10 @@ mod tests {
     #[test]
     fn sizes_and_durations_have_units_and_a_file_without_them_is_the_same_chain() {
         let keys = [(); 2].map(|()| KeyFile::generate().unwrap());
-        let file = ChainFile { archive: ArchiveEntry::Store(ArchiveRuleEntry::default()), ..chain(&keys) };
+        let file = ChainFile {
+            archive: ArchiveEntry::Store(ArchiveRuleEntry::default()),
+            ..chain(&keys)
+        };
         let text = toml::to_string(&file).unwrap();
         let read = |text: &str| toml::from_str::<ChainFile>(text).map_err(|e| e.to_string());
         assert_eq!(read(&text), Ok(file.clone()));
@@ -106,24 +117,49 @@ mod tests {
             assert!(text.contains(written), "{text}");
             assert_eq!(read(&text.replace(written, former)), Ok(file.clone()));
         }
-        assert!(read(&text.replace("256KiB", "4GiB")).unwrap_err().contains("4GiB is too large"));
-        assert!(read(&text.replace("\"1h\"", "3600")).is_err(), "seconds would pass for milliseconds");
+        assert!(
+            read(&text.replace("256KiB", "4GiB"))
+                .unwrap_err()
+                .contains("4GiB is too large")
+        );
+        assert!(
+            read(&text.replace("\"1h\"", "3600")).is_err(),
+            "seconds would pass for milliseconds"
+        );
     }
 
     #[test]
     fn the_validators_signatures_cover_the_sections() {
-        let (keys, directory) =
-            ([(); 4].map(|()| KeyFile::generate().unwrap()), tempfile::tempdir().unwrap());
-        let (files, path) = (GenesisFiles::new(directory.path()), directory.path().join(CHAIN));
+        let (keys, directory) = (
+            [(); 4].map(|()| KeyFile::generate().unwrap()),
+            tempfile::tempdir().unwrap(),
+        );
+        let (files, path) = (
+            GenesisFiles::new(directory.path()),
+            directory.path().join(CHAIN),
+        );
         let sections = serde_json::json!({ "ledger": { "restricted": 1 }, "council": { "permits": [keys[2].account().address()] } });
         let sections: Sections = serde_json::from_value(sections).unwrap();
         files
-            .create_with(&ChainFile { version: Genesis::version_for(2), ..chain(&keys) }, &sections)
+            .create_with(
+                &ChainFile {
+                    version: Genesis::version_for(2),
+                    ..chain(&keys)
+                },
+                &sections,
+            )
             .unwrap();
-        keys.iter().for_each(|key| drop(files.add(key, "v:7600").unwrap()));
-        assert_eq!((files.load().unwrap().protocol(), files.sections().unwrap()), (2, sections));
+        keys.iter()
+            .for_each(|key| drop(files.add(key, "v:7600").unwrap()));
+        assert_eq!(
+            (files.load().unwrap().protocol(), files.sections().unwrap()),
+            (2, sections)
+        );
         let text = fs::read_to_string(&path).unwrap();
-        for (changed, error) in [("restricted = 0", "signature"), ("restricted = 1\n[other]", "line ")] {
+        for (changed, error) in [
+            ("restricted = 0", "signature"),
+            ("restricted = 1\n[other]", "line "),
+        ] {
             fs::write(&path, text.replace("restricted = 1", changed)).unwrap();
             assert!(files.load().unwrap_err().to_string().contains(error));
         }
@@ -136,21 +172,40 @@ mod tests {
         for protocol in 3..=wmall_ledger::NEWEST_PROTOCOL + 1 {
             let directory = tempfile::tempdir().unwrap();
             let files = GenesisFiles::new(directory.path());
-            files.create(&ChainFile { version: Genesis::version_for(protocol), ..chain(&keys) }).unwrap();
-            keys.iter().for_each(|key| drop(files.add(key, "v:7600").unwrap()));
+            files
+                .create(&ChainFile {
+                    version: Genesis::version_for(protocol),
+                    ..chain(&keys)
+                })
+                .unwrap();
+            keys.iter()
+                .for_each(|key| drop(files.add(key, "v:7600").unwrap()));
             let genesis = files.load().unwrap();
             let sections = files.sections().unwrap();
             assert_eq!(genesis.protocol(), 3);
             assert!(sections.values().all(|section| section.is_empty()));
             let writes = launch(&genesis, &sections, &BTreeMap::new()).unwrap();
-            let state = BTreeMap::from_iter(writes.into_iter().map(|(key, value)| (key, value.unwrap())));
-            assert_eq!(wmall_ledger::Reader(&state).protocol(), Ok((protocol, None)));
+            let state =
+                BTreeMap::from_iter(writes.into_iter().map(|(key, value)| (key, value.unwrap())));
+            assert_eq!(
+                wmall_ledger::Reader(&state).protocol(),
+                Ok((protocol, None))
+            );
 
             // A successor needs the same upgrade, and nobody can remove the upgrade from a signed genesis.
             assert!(launch(&genesis, &sections, &state).is_ok());
-            assert_eq!(launch(&genesis, &Sections::new(), &state).is_ok(), protocol == 3);
+            assert_eq!(
+                launch(&genesis, &Sections::new(), &state).is_ok(),
+                protocol == 3
+            );
             let path = directory.path().join(CHAIN);
-            fs::write(&path, fs::read_to_string(&path).unwrap().replace("[modules.protocol", "#")).unwrap();
+            fs::write(
+                &path,
+                fs::read_to_string(&path)
+                    .unwrap()
+                    .replace("[modules.protocol", "#"),
+            )
+            .unwrap();
             assert_eq!(files.load().is_ok(), protocol == 3);
         }
     }
@@ -167,27 +222,69 @@ mod tests {
         for (i, key) in keys.iter().enumerate() {
             chains[0].add(key, &format!("v{i}:7600")).unwrap();
         }
-        assert!(matches!(chains[1].load(), Err(GenesisError::Genesis(_))), "too few validators");
+        assert!(
+            matches!(chains[1].load(), Err(GenesisError::Genesis(_))),
+            "too few validators"
+        );
         for (i, key) in keys.iter().enumerate().rev() {
             chains[1].add(key, &format!("v{i}:7600")).unwrap();
         }
         let [one, other] = chains.each_ref().map(|files| files.load().unwrap());
         assert_eq!(one.id(), other.id());
-        assert!(chains[0].add(&keys[0], "elsewhere:1").is_err(), "a validator is added once");
+        assert!(
+            chains[0].add(&keys[0], "elsewhere:1").is_err(),
+            "a validator is added once"
+        );
         // A successor has a different chain id, and cannot be expressed in format version 1.
-        let predecessor = Predecessor { chain: one.id().0.0, checkpoint: [7; 32] };
-        let next = Genesis { version: 2, predecessor: Some(predecessor), ..one.clone() };
-        assert_eq!(wmall_ledger::decode::<Genesis>(&encode(&next)), Ok(next.clone()));
+        let predecessor = Predecessor {
+            chain: one.id().0.0,
+            checkpoint: [7; 32],
+        };
+        let next = Genesis {
+            version: 2,
+            predecessor: Some(predecessor),
+            ..one.clone()
+        };
+        assert_eq!(
+            wmall_ledger::decode::<Genesis>(&encode(&next)),
+            Ok(next.clone())
+        );
         assert!(next.id() != one.id() && next.state().is_ok());
-        assert!(Genesis { version: 1, ..next.clone() }.state().is_err());
-        let archived = Genesis { version: 3, archive: Some(ArchiveRule::default()), ..next };
-        assert_eq!(wmall_ledger::decode::<Genesis>(&encode(&archived)), Ok(archived.clone()));
+        assert!(
+            Genesis {
+                version: 1,
+                ..next.clone()
+            }
+            .state()
+            .is_err()
+        );
+        let archived = Genesis {
+            version: 3,
+            archive: Some(ArchiveRule::default()),
+            ..next
+        };
+        assert_eq!(
+            wmall_ledger::decode::<Genesis>(&encode(&archived)),
+            Ok(archived.clone())
+        );
         assert!(archived.id() != one.id() && archived.state().is_ok());
-        assert!(Genesis { version: 2, ..archived }.state().is_err());
+        assert!(
+            Genesis {
+                version: 2,
+                ..archived
+            }
+            .state()
+            .is_err()
+        );
         // A validator's signature is valid for only one `chain.toml`.
         let path = folders[0].path().join(CHAIN);
-        let text = fs::read_to_string(&path).unwrap().replace("units = 5", "units = 6");
+        let text = fs::read_to_string(&path)
+            .unwrap()
+            .replace("units = 5", "units = 6");
         fs::write(&path, text).unwrap();
-        assert!(matches!(chains[0].load(), Err(GenesisError::File(FileError::Malformed { .. }))));
+        assert!(matches!(
+            chains[0].load(),
+            Err(GenesisError::File(FileError::Malformed { .. }))
+        ));
     }
 }

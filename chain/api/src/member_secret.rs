@@ -15,13 +15,21 @@ impl MemberSecret {
     /// Derives the secret from a merchant's key.
     pub fn of(key: &KeyFile) -> Self {
         // The ids of all cards depend on the secret, so it outlasts a rotation of the key.
-        let seed = key.lineage().last().map_or(key.seed(), |first| first.seed());
+        let seed = key
+            .lineage()
+            .last()
+            .map_or(key.seed(), |first| first.seed());
         Self(blake3::derive_key("wmall 2026 member secret v1", &seed))
     }
 
     /// Reads a file that [`Self::save`] wrote.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        read_secret(path, HEAD, "not a member secret; `wmall points secret` saves one").map(Self)
+        read_secret(
+            path,
+            HEAD,
+            "not a member secret; `wmall points secret` saves one",
+        )
+        .map(Self)
     }
 
     /// Writes the secret to a new file with mode 0600. Fails if the file exists.
@@ -56,10 +64,20 @@ pub fn normalise_id(text: &str) -> &str {
     // Files add byte order marks, and barcode scanners add separators.
     let is_padding = |c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{1c}'..='\u{1f}');
     let text = text.trim_matches(is_padding);
-    let text = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
-    let text = text.strip_prefix('\'').unwrap_or(text).trim_matches(is_padding);
+    let text = text
+        .strip_prefix("=\"")
+        .and_then(|rest| rest.strip_suffix('"'))
+        .unwrap_or(text);
+    let text = text
+        .strip_prefix('\'')
+        .unwrap_or(text)
+        .trim_matches(is_padding);
     let is_whole = |(whole, zeros): &(&str, &str)| {
-        !whole.is_empty() && whole.bytes().all(|byte| byte.is_ascii_digit()) && ["0", "00"].contains(zeros)
+        !whole.is_empty()
+            && whole.bytes().all(|byte| byte.is_ascii_digit())
+            && ["0", "00"].contains(zeros)
     };
-    text.split_once(['.', ',']).filter(is_whole).map_or(text, |(whole, _)| whole)
+    text.split_once(['.', ','])
+        .filter(is_whole)
+        .map_or(text, |(whole, _)| whole)
 }

@@ -4,15 +4,17 @@
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
-use wmall_chain_base::ApiCode::{self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable};
+use wmall_chain_base::ApiCode::{
+    self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable,
+};
 use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
-    PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView,
-    ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
+    PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted,
+    TransactionView, ValidatorsView,
 };
 
 /// A parameter's descriptor, and its value in the example.
@@ -29,7 +31,9 @@ fn error(code: ApiCode) -> Value {
         NotFound => "this validator does not have the block, checkpoint or transaction",
         OutOfBounds => "the request exceeds a limit, or has an invalid argument",
         Timeout => "the transaction did not reach the stage in time; data.state has its state",
-        Unavailable => "the validator cannot serve the request now; retry, or use another validator",
+        Unavailable => {
+            "the validator cannot serve the request now; retry, or use another validator"
+        }
         Denied => "the token's role may not make this call",
         Pending => "the transaction has not been executed yet",
     };
@@ -75,7 +79,8 @@ impl Document {
         summary: &str,
     ) {
         let schema = self.schemas.subschema_for::<T>();
-        let summary = format!("{summary} Needs a WebSocket, and returns the id of the subscription.");
+        let summary =
+            format!("{summary} Needs a WebSocket, and returns the id of the subscription.");
         self.method::<u64>(&format!("subscribe{subject}"), parameters, &[], &summary)["x-notification"] =
             json!({ "method": format!("chain_{notification}"), "result": schema });
         let id = self.parameter::<u64>("subscription", 1);
@@ -93,19 +98,19 @@ fn add_transaction_methods(all: &mut Document, id: &Parameter) {
     let summary = "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance does \
                    not guarantee execution.";
     all.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
-    let (until, timeout) =
-        (all.parameter::<Stage>("until", "final"), all.parameter::<u64>("timeout_ms", 100));
+    let (until, timeout) = (
+        all.parameter::<Stage>("until", "final"),
+        all.parameter::<u64>("timeout_ms", 100),
+    );
     let summary = "Waits until a transaction reaches the given stage, for at most 60 seconds.";
     all.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
-    let summary =
-        "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
+    let summary = "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
     all.method::<TransactionView>("transaction", &[id], &[NotFound], summary);
     let summary = "Returns an executed transaction and its receipt as JSON.";
     all.method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
     let summary = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this validator.";
     all.method::<LookupView>("lookup", &[id], &[], summary);
-    let summary =
-        "Returns a proof that a transaction is in a committed block. Available only until it is final.";
+    let summary = "Returns a proof that a transaction is in a committed block. Available only until it is final.";
     all.method::<Bytes>("orderProof", &[id], &[NotFound], summary);
     let draft = all.parameter::<Bytes>("transaction", "AQ==");
     let summary = "Simulates a transaction against the current state and returns its fee and result code. Signatures are \
@@ -125,22 +130,20 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     let summary = "Returns a proof of all balances of an account that holds at most 10,000 assets.";
     all.method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
     let from = all.parameter::<Option<Hex>>("from", Value::Null);
-    let summary =
-        "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.";
+    let summary = "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.";
     all.method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
     let asset = all.parameter::<Option<u32>>("asset", 0);
-    let summary =
-        "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
+    let summary = "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
     all.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
     let key = all.parameter::<Hex>("key", id.1.clone());
-    let summary =
-        "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
+    let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
     all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
     let (module, query) = (
         all.parameter::<String>("module", "issuers"),
         all.parameter::<Value>("query", json!({ "symbol": "POINTS" })),
     );
-    let summary = "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
+    let summary =
+        "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
     all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
     let asset = all.parameter::<u32>("asset", 0);
     let after = all.parameter::<Option<Hex>>("after", Value::Null);
@@ -150,7 +153,12 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
         &[],
         "Returns up to 1,000 holders of an asset.",
     );
-    all.method::<ValidatorsView>("validators", &[], &[], "Returns the validator set of the current epoch.");
+    all.method::<ValidatorsView>(
+        "validators",
+        &[],
+        &[],
+        "Returns the validator set of the current epoch.",
+    );
     all.method::<Vec<wmall_chain_base::LinkView>>(
         "links",
         &[],
@@ -194,26 +202,41 @@ fn add_history_methods(all: &mut Document) {
         &[NotFound],
         "Returns a complete final block with its proof.",
     );
-    let (from, limit) = (all.parameter::<u64>("from", 1), all.parameter::<u32>("limit", 10));
+    let (from, limit) = (
+        all.parameter::<u64>("from", 1),
+        all.parameter::<u32>("limit", 10),
+    );
     let summary = "Returns up to 100 consecutive blocks, starting at a height.";
     all.method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
-    all.subscription::<BlockView>(("Blocks", "newBlock"), &[&from], "Streams final blocks without gaps.");
+    all.subscription::<BlockView>(
+        ("Blocks", "newBlock"),
+        &[&from],
+        "Streams final blocks without gaps.",
+    );
     let ends = all.parameter::<Option<u64>>("ends", Value::Null);
-    let summary =
-        "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if it is omitted.";
+    let summary = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if it is omitted.";
     all.method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
     let of = all.parameter::<Subject>("of", json!({ "topic": "invoices" }));
     let from = all.parameter::<PlaceView>("from", json!(PlaceView::default()));
     let summary = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
                    validator with a transaction index.";
     all.method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
-    all.subscription::<EntryView>(("History", "newEntry"), &[&of, &from], "Streams a history without gaps.");
+    all.subscription::<EntryView>(
+        ("History", "newEntry"),
+        &[&of, &from],
+        "Streams a history without gaps.",
+    );
     let of = all.parameter::<Feed>("of", json!({ "supply": 0 }));
     let filter = all.parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
     let summary = "Returns up to 100 final entries of a feed, newest first, with running balances. Requires a validator \
                    with a transaction index.";
     all.method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
-    all.method::<Bytes>("genesis", &[], &[], "Returns the encoded genesis, whose hash is the chain id.");
+    all.method::<Bytes>(
+        "genesis",
+        &[],
+        &[],
+        "Returns the encoded genesis, whose hash is the chain id.",
+    );
 }
 
 /// Returns the OpenRPC document. Its extension `x-modules` describes each module's actions, events and queries, the
@@ -221,19 +244,29 @@ fn add_history_methods(all: &mut Document) {
 pub fn openrpc() -> Value {
     let mut settings = SchemaSettings::draft07();
     settings.definitions_path = "/components/schemas".into();
-    let mut all = Document { schemas: settings.into_generator(), methods: Vec::new() };
+    let mut all = Document {
+        schemas: settings.into_generator(),
+        methods: Vec::new(),
+    };
     all.method::<StatusView>("status", &[], &[], "Returns this validator's status.");
     let id = all.parameter::<Hex>("id", "5a".repeat(32));
     add_transaction_methods(&mut all, &id);
     add_state_methods(&mut all, &id);
     add_history_methods(&mut all);
-    let summary = "Returns this validator's settings, metrics and recent log lines. Operators only.";
-    all.method::<ReportView>("report", &[], &[Denied], summary);
-    let (key, value) =
-        (all.parameter::<String>("key", "log.filter"), all.parameter::<String>("value", "info"));
     let summary =
-        "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
-    all.method::<()>("changeSetting", &[&key, &value], &[Denied, OutOfBounds], summary);
+        "Returns this validator's settings, metrics and recent log lines. Operators only.";
+    all.method::<ReportView>("report", &[], &[Denied], summary);
+    let (key, value) = (
+        all.parameter::<String>("key", "log.filter"),
+        all.parameter::<String>("value", "info"),
+    );
+    let summary = "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
+    all.method::<()>(
+        "changeSetting",
+        &[&key, &value],
+        &[Denied, OutOfBounds],
+        summary,
+    );
     all.method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
     let modules = wmall_chain_runtime::schemas(&mut all.schemas);
     json!({
@@ -256,8 +289,10 @@ mod tests {
         let document = openrpc();
         let text = document.to_string();
         let methods = document["methods"].as_array().unwrap();
-        let named: BTreeSet<&str> =
-            methods.iter().map(|m| m["name"].as_str().unwrap().strip_prefix("chain_").unwrap()).collect();
+        let named: BTreeSet<&str> = methods
+            .iter()
+            .map(|m| m["name"].as_str().unwrap().strip_prefix("chain_").unwrap())
+            .collect();
         let source = ["name = \"", "unsubscribe = \""]
             .iter()
             .flat_map(|mark| include_str!("rpc.rs").split(*mark).skip(1));
@@ -265,9 +300,15 @@ mod tests {
         assert_eq!(named, there);
         for reference in text.split("\"#/components/schemas/").skip(1) {
             let name = reference.split_once('"').unwrap().0;
-            assert!(document["components"]["schemas"][name].is_object(), "{name} has no schema");
+            assert!(
+                document["components"]["schemas"][name].is_object(),
+                "{name} has no schema"
+            );
         }
-        let block = methods.iter().find(|method| method["name"] == "chain_block").unwrap();
+        let block = methods
+            .iter()
+            .find(|method| method["name"] == "chain_block")
+            .unwrap();
         assert_eq!(block["params"][0]["required"], false, "{block}");
     }
 }

@@ -11,8 +11,8 @@ use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, HoldersView, LookupView,
-    ModuleParameterView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, Subject,
-    Submitted, TransactionView, ValidatorsView,
+    ModuleParameterView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage,
+    Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// The default response of methods that were added after the trait was first released.
@@ -123,7 +123,11 @@ pub trait ChainApi {
 
     /// Runs a module's query on the state after the last executed block. The response has no proof.
     #[method(name = "query")]
-    async fn query(&self, module: String, query: serde_json::Value) -> RpcResult<serde_json::Value> {
+    async fn query(
+        &self,
+        module: String,
+        query: serde_json::Value,
+    ) -> RpcResult<serde_json::Value> {
         Err(unsupported((module, query)))
     }
 
@@ -172,7 +176,12 @@ pub trait ChainApi {
     /// Returns up to `limit` (at most 100) final entries of a feed, newest first, with running balances. Requires a
     /// validator with a transaction index.
     #[method(name = "activity")]
-    async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
+    async fn activity(
+        &self,
+        of: Feed,
+        filter: ActivityFilter,
+        limit: u32,
+    ) -> RpcResult<ActivityView> {
         Err(unsupported((of, filter, limit)))
     }
 
@@ -213,5 +222,9 @@ pub trait ChainApi {
     #[subscription(
         name = "subscribeHistory" => "newEntry", unsubscribe = "unsubscribeHistory", item = EntryView
     )]
-    async fn follow_history(&self, of: Subject, from: PlaceView) -> jsonrpsee::core::SubscriptionResult;
+    async fn follow_history(
+        &self,
+        of: Subject,
+        from: PlaceView,
+    ) -> jsonrpsee::core::SubscriptionResult;
 }

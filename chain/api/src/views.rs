@@ -9,7 +9,9 @@ use wmall_ledger::json::{Decimal, MaybeDecimal};
 use crate::decoded::DecodedView;
 
 /// The stages that a transaction passes through, in order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
     /// In this validator's mempool. It may still be dropped.
@@ -161,8 +163,15 @@ impl PreviewView {
     /// Adds the name and the hint of the result code.
     pub fn new(simulation: SimulationView, details: Option<Message>) -> Self {
         let failure = (simulation.code != 0).then(|| result_code(simulation.code));
-        let (name, hint) = failure.map(|result| (result.name.into(), result.hint.into())).unzip();
-        Self { details: details.filter(|_| name.is_some()), simulation, name, hint }
+        let (name, hint) = failure
+            .map(|result| (result.name.into(), result.hint.into()))
+            .unzip();
+        Self {
+            details: details.filter(|_| name.is_some()),
+            simulation,
+            name,
+            hint,
+        }
     }
 }
 
@@ -283,7 +292,9 @@ pub enum Subject {
 }
 
 /// The position of a transaction in the chain. Positions are ordered by height, then by index.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub struct PlaceView {
     /// Height of the block.
     pub height: u64,

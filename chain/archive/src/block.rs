@@ -29,7 +29,9 @@ pub struct StoredBlock {
 impl StoredBlock {
     /// Reconstructs the proposal that consensus agreed on. The header contains its digest.
     pub fn proposal(&self) -> Proposal {
-        let Header { epoch, sequence, .. } = self.header;
+        let Header {
+            epoch, sequence, ..
+        } = self.header;
         proposal_of((epoch, sequence, self.proposed_ms), &self.batches)
     }
 
@@ -45,5 +47,10 @@ pub(crate) fn proposal_of(
     batches: &[StoredBatch],
 ) -> Proposal {
     let digest = |batch: &StoredBatch| Batch::digest_of(&batch.origin, &batch.payload);
-    Proposal { epoch, sequence, time_ms, batches: batches.iter().map(digest).collect() }
+    Proposal {
+        epoch,
+        sequence,
+        time_ms,
+        batches: batches.iter().map(digest).collect(),
+    }
 }

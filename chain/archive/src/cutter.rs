@@ -35,7 +35,10 @@ impl PartCutter {
         Self {
             bits,
             max_bytes,
-            range: KeyRange { first: [0; 32], depth: bits },
+            range: KeyRange {
+                first: [0; 32],
+                depth: bits,
+            },
             leaves: Vec::new(),
             bytes: 0,
         }
@@ -53,7 +56,8 @@ impl PartCutter {
                 if !self.advance() {
                     return done;
                 }
-            } else if self.bytes > self.max_bytes && self.leaves.len() > 1 && self.range.depth < 256 {
+            } else if self.bytes > self.max_bytes && self.leaves.len() > 1 && self.range.depth < 256
+            {
                 self.range.depth += 1;
             } else {
                 return done;
@@ -72,15 +76,23 @@ impl PartCutter {
 
     /// Removes the leaves of the current range from the buffer.
     fn take(&mut self) -> CutPart {
-        let rest = self.leaves.split_off(self.leaves.partition_point(|(key, _)| self.range.contains(key)));
+        let rest = self.leaves.split_off(
+            self.leaves
+                .partition_point(|(key, _)| self.range.contains(key)),
+        );
         let leaves = std::mem::replace(&mut self.leaves, rest);
         self.bytes -= leaves.iter().map(size).sum::<usize>();
         (self.range, leaves)
     }
 
     fn advance(&mut self) -> bool {
-        let Some(next) = self.range.following() else { return false };
-        self.range = KeyRange { depth: next.depth.max(self.bits), ..next };
+        let Some(next) = self.range.following() else {
+            return false;
+        };
+        self.range = KeyRange {
+            depth: next.depth.max(self.bits),
+            ..next
+        };
         true
     }
 }
@@ -108,24 +120,48 @@ mod tests {
 
     fn cut(state: &BTreeMap<Key, Vec<u8>>, claimed: u64, max_bytes: usize) -> Vec<CutPart> {
         let mut cutter = PartCutter::new(claimed, max_bytes);
-        let mut parts: Vec<CutPart> = state.clone().into_iter().flat_map(|leaf| cutter.push(leaf)).collect();
+        let mut parts: Vec<CutPart> = state
+            .clone()
+            .into_iter()
+            .flat_map(|leaf| cutter.push(leaf))
+            .collect();
         parts.extend(cutter.finish());
         parts
     }
 
     #[test]
     fn parts_stay_within_the_limit_and_prove_the_root_however_keys_cluster() {
-        for (count, shared, claimed) in
-            [(0, 0, 0), (1, 0, 1), (900, 0, 900), (900, 1, 1 << 20), (900, 16, 900), (900, 31, 1 << 19)]
-        {
+        for (count, shared, claimed) in [
+            (0, 0, 0),
+            (1, 0, 1),
+            (900, 0, 900),
+            (900, 1, 1 << 20),
+            (900, 16, 900),
+            (900, 31, 1 << 19),
+        ] {
             let state = state(count, shared);
             let parts = cut(&state, claimed, 5_000);
-            assert!(parts.iter().all(|(_, leaves)| leaves.iter().map(size).sum::<usize>() <= 5_000));
-            assert_eq!(parts.iter().map(|(_, leaves)| leaves.len()).sum::<usize>(), state.len());
-            let root =
-                |(range, leaves): &CutPart| (*range, range_root(range, leaves.iter().map(|(k, v)| (k, v))));
+            assert!(
+                parts
+                    .iter()
+                    .all(|(_, leaves)| leaves.iter().map(size).sum::<usize>() <= 5_000)
+            );
+            assert_eq!(
+                parts.iter().map(|(_, leaves)| leaves.len()).sum::<usize>(),
+                state.len()
+            );
+            let root = |(range, leaves): &CutPart| {
+                (
+                    *range,
+                    range_root(range, leaves.iter().map(|(k, v)| (k, v))),
+                )
+            };
             let mut roots: Vec<_> = parts.iter().map(root).collect();
-            assert_eq!(join_ranges(roots.clone()), Some(state_root(&state)), "{count}, {shared}");
+            assert_eq!(
+                join_ranges(roots.clone()),
+                Some(state_root(&state)),
+                "{count}, {shared}"
+            );
             roots.remove(roots.len() / 2);
             assert_eq!(join_ranges(roots), None, "a range is missing");
         }
@@ -134,6 +170,12 @@ mod tests {
     #[test]
     fn evenly_spread_keys_keep_the_version_1_layout() {
         let parts = cut(&state(900, 0), 1 << 20, MAX_PART_BYTES);
-        assert_eq!(parts.iter().map(|(range, _)| range.depth).collect::<Vec<_>>(), [3; 8]);
+        assert_eq!(
+            parts
+                .iter()
+                .map(|(range, _)| range.depth)
+                .collect::<Vec<_>>(),
+            [3; 8]
+        );
     }
 }

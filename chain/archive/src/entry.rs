@@ -63,13 +63,22 @@ fn ids(sequence: Sequence, batches: &[StoredBatch]) -> Result<Vec<TransactionId>
 impl Entry {
     /// Converts a block to an entry. `is_idle` means that the block only updated the block history.
     pub(crate) fn of(block: StoredBlock, start_ms: u64, is_idle: bool) -> Result<Self, BadSegment> {
-        let StoredBlock { proposed_ms, header, batches, receipts } = block;
+        let StoredBlock {
+            proposed_ms,
+            header,
+            batches,
+            receipts,
+        } = block;
         let mut having = receipts.iter().map(|receipt| receipt.id).peekable();
         let ids = ids(header.sequence, &batches)?;
         // Receipts are in the order of the transactions.
-        let skipped = (0..).zip(&ids).filter(|(_, id)| having.next_if_eq(id).is_none());
+        let skipped = (0..)
+            .zip(&ids)
+            .filter(|(_, id)| having.next_if_eq(id).is_none());
         let skipped = skipped.map(|(number, _)| number).collect();
-        let bare = |Receipt { code, fee, events, .. }| BareReceipt { code, fee, events };
+        let bare = |Receipt {
+                        code, fee, events, ..
+                    }| BareReceipt { code, fee, events };
         Ok(Self {
             epoch: header.epoch.0,
             since_ms: proposed_ms.wrapping_sub(start_ms).cast_signed(),
@@ -81,38 +90,66 @@ impl Entry {
     }
 
     pub(crate) fn encode(&self, sequence: Sequence) -> Result<Vec<u8>, BadSegment> {
-        bincode::encode_to_vec(self, config()).map_err(|e| BadSegment::Block(sequence, e.to_string()))
+        bincode::encode_to_vec(self, config())
+            .map_err(|e| BadSegment::Block(sequence, e.to_string()))
     }
 
     pub(crate) fn decode(bytes: &[u8], sequence: Sequence) -> Result<Self, BadSegment> {
         let wrong = |why: String| BadSegment::Block(sequence, why);
         let (entry, used) = bincode::decode_from_slice(bytes, config())
             .map_err(|e| wrong(wmall_rbft::describe_decode_error(e)))?;
-        if used == bytes.len() { Ok(entry) } else { Err(wrong("unexpected trailing bytes".into())) }
+        if used == bytes.len() {
+            Ok(entry)
+        } else {
+            Err(wrong("unexpected trailing bytes".into()))
+        }
     }
 
     /// Expands the entry, restoring the transaction id of each receipt.
     pub(crate) fn open(self, start_ms: u64, sequence: Sequence) -> Result<Opened, BadSegment> {
-        let Self { epoch, since_ms, writes, batches, skipped, receipts } = self;
+        let Self {
+            epoch,
+            since_ms,
+            writes,
+            batches,
+            skipped,
+            receipts,
+        } = self;
         let ids = ids(sequence, &batches)?;
         let mut skipped = skipped.into_iter().peekable();
-        let having: Vec<_> =
-            (0..).zip(ids).filter(|(number, _)| skipped.next_if_eq(number).is_none()).collect();
-        let mismatch = || BadSegment::Block(sequence, "the receipts do not match the transactions".into());
+        let having: Vec<_> = (0..)
+            .zip(ids)
+            .filter(|(number, _)| skipped.next_if_eq(number).is_none())
+            .collect();
+        let mismatch = || {
+            BadSegment::Block(
+                sequence,
+                "the receipts do not match the transactions".into(),
+            )
+        };
         if having.len() > receipts.len() || skipped.peek().is_some() {
             return Err(mismatch());
         }
         // The receipts of scheduled actions come last, and their ids follow from their events.
         let mut ids = having.into_iter().map(|(_, id)| id);
         let whole = |BareReceipt { code, fee, events }| {
-            Some(Receipt { id: ids.next().or_else(|| Receipt::id_of_scheduled(&events))?, code, fee, events })
+            Some(Receipt {
+                id: ids.next().or_else(|| Receipt::id_of_scheduled(&events))?,
+                code,
+                fee,
+                events,
+            })
         };
         Ok(Opened {
             epoch,
             proposed_ms: start_ms.wrapping_add_signed(since_ms),
             writes,
             batches,
-            receipts: receipts.into_iter().map(whole).collect::<Option<_>>().ok_or_else(mismatch)?,
+            receipts: receipts
+                .into_iter()
+                .map(whole)
+                .collect::<Option<_>>()
+                .ok_or_else(mismatch)?,
         })
     }
 }

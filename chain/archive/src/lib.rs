@@ -35,7 +35,9 @@ pub use error::BadSegment;
 pub use name::{ArchiveName, Kind, is_long_bucket, long_bucket, short_bucket};
 pub use proof::{FinalBlock, SegmentProof};
 pub use reader::SegmentReader;
-pub use snapshot::{BadSnapshot, Leaf, MAX_INDEX, SnapshotIndex, SnapshotPart, check_history, write_leaf};
+pub use snapshot::{
+    BadSnapshot, Leaf, MAX_INDEX, SnapshotIndex, SnapshotPart, check_history, write_leaf,
+};
 pub use start::SegmentStart;
 pub use table::{BlockPlace, SegmentTable};
 pub use writer::SegmentWriter;

@@ -34,8 +34,15 @@ pub enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 7] =
-        [Self::Segment, Self::Tail, Self::Checkpoint, Self::Epoch, Self::Snapshot, Self::Part, Self::History];
+    const ALL: [Self; 7] = [
+        Self::Segment,
+        Self::Tail,
+        Self::Checkpoint,
+        Self::Epoch,
+        Self::Snapshot,
+        Self::Part,
+        Self::History,
+    ];
 
     /// Returns the prefix of object names of this kind.
     pub fn prefix(self) -> &'static str {
@@ -84,7 +91,12 @@ impl ArchiveName {
 
 impl fmt::Display for ArchiveName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kind, last, first, file } = self;
+        let Self {
+            kind,
+            last,
+            first,
+            file,
+        } = self;
         write!(f, "{}{:020}-{:020}-{file}", kind.prefix(), last.0, first.0)
     }
 }
@@ -99,8 +111,9 @@ impl FromStr for ArchiveName {
 
     fn from_str(text: &str) -> Result<Self, NoName> {
         let parse = || {
-            let (kind, rest) =
-                Kind::ALL.into_iter().find_map(|kind| Some((kind, text.strip_prefix(kind.prefix())?)))?;
+            let (kind, rest) = Kind::ALL
+                .into_iter()
+                .find_map(|kind| Some((kind, text.strip_prefix(kind.prefix())?)))?;
             let mut parts = rest.splitn(3, '-');
             let mut height = || {
                 let digits = parts.next().filter(|digits| digits.len() == 20)?;
@@ -108,7 +121,12 @@ impl FromStr for ArchiveName {
             };
             let (last, first) = (height()?, height()?);
             let file = parts.next()?.split(SUFFIX).next()?.parse().ok()?;
-            (first <= last).then_some(Self { kind, last, first, file })
+            (first <= last).then_some(Self {
+                kind,
+                last,
+                first,
+                file,
+            })
         };
         parse().ok_or_else(|| NoName(text.into()))
     }
@@ -117,14 +135,22 @@ impl FromStr for ArchiveName {
 /// Returns the name of the bucket for permanent files: sealed segments, checkpoints and epoch-ending
 /// checkpoints.
 pub fn long_bucket(chain: &ChainId) -> Result<BucketName, NameError> {
-    let digits: String = chain.0.0.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let digits: String = chain
+        .0
+        .0
+        .iter()
+        .take(8)
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
     BucketName::new(format!("chain-{digits}"))
 }
 
 /// Returns whether `name` has the form that [`long_bucket`] returns for some chain.
 pub fn is_long_bucket(name: &BucketName) -> bool {
     let digits = name.as_str().strip_prefix("chain-");
-    digits.is_some_and(|digits| digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+    digits.is_some_and(|digits| {
+        digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    })
 }
 
 /// Returns the name of the bucket for files that later ones replace: tail segments and snapshots.

@@ -29,15 +29,27 @@ pub struct FinalBlock {
 impl FinalBlock {
     /// Verifies that the block is final, and that its batches and receipts match its header.
     pub fn check(&self, client: &LightClient, checker: &dyn Checker) -> Result<(), NotProven> {
-        let Self { block, path, checkpoint } = self;
+        let Self {
+            block,
+            path,
+            checkpoint,
+        } = self;
         let header = &block.header;
         client.check_block((header.sequence, &header.hash()), path, checkpoint, checker)?;
         if block.proposal().digest(client.chain()) != header.proposal {
             return Err(NotProven::OtherBlock);
         }
-        let ReceiptRoots { count, transactions, receipts } = ReceiptRoots::of(block.receipts.iter());
+        let ReceiptRoots {
+            count,
+            transactions,
+            receipts,
+        } = ReceiptRoots::of(block.receipts.iter());
         let is_whole =
             (count, transactions, receipts) == (header.count, header.transactions, header.receipts);
-        if is_whole { Ok(()) } else { Err(NotProven::Receipt) }
+        if is_whole {
+            Ok(())
+        } else {
+            Err(NotProven::Receipt)
+        }
     }
 }

@@ -41,7 +41,9 @@ impl<R: Read> SegmentReader<R> {
         from.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
         if length > MAX_START {
-            return Err(BadSegment::Start(format!("its length of {length} bytes exceeds the limit")));
+            return Err(BadSegment::Start(format!(
+                "its length of {length} bytes exceeds the limit"
+            )));
         }
         let mut body = vec![0; length as usize];
         from.read_exact(&mut body)?;
@@ -52,13 +54,31 @@ impl<R: Read> SegmentReader<R> {
                 "the block history does not match the height of the first block".into(),
             ));
         }
-        Ok(Self { from, chain: *chain, end: start.clone(), start, has_ended: false })
+        Ok(Self {
+            from,
+            chain: *chain,
+            end: start.clone(),
+            start,
+            has_ended: false,
+        })
     }
 
     /// Starts reading in the middle of a segment. `from` must yield the byte range `place.bytes`.
     pub fn resume(from: R, chain: &ChainId, place: &BlockPlace) -> Self {
-        let (start, end) = (SegmentStart { time: place.time, ..place.start.clone() }, place.start.clone());
-        Self { from, chain: *chain, start, end, has_ended: false }
+        let (start, end) = (
+            SegmentStart {
+                time: place.time,
+                ..place.start.clone()
+            },
+            place.start.clone(),
+        );
+        Self {
+            from,
+            chain: *chain,
+            start,
+            end,
+            has_ended: false,
+        }
     }
 
     /// Returns the chain's position before the segment, as the segment states it. It is not verified.
@@ -98,7 +118,10 @@ impl<R: Read> SegmentReader<R> {
         }
         // Grow the buffer as data arrives, because the length prefix is untrusted.
         let mut bytes = Vec::new();
-        self.from.by_ref().take(length as u64).read_to_end(&mut bytes)?;
+        self.from
+            .by_ref()
+            .take(length as u64)
+            .read_to_end(&mut bytes)?;
         if bytes.len() < length {
             return Err(BadSegment::Block(sequence, "the data is truncated".into()));
         }
@@ -109,8 +132,19 @@ impl<R: Read> SegmentReader<R> {
     }
 
     fn build(&self, opened: Opened) -> StoredBlock {
-        let Opened { epoch, proposed_ms, writes, batches, receipts } = opened;
-        let SegmentStart { first: sequence, parent, time, history } = self.end.clone();
+        let Opened {
+            epoch,
+            proposed_ms,
+            writes,
+            batches,
+            receipts,
+        } = opened;
+        let SegmentStart {
+            first: sequence,
+            parent,
+            time,
+            history,
+        } = self.end.clone();
         let writes = writes.unwrap_or_else(|| {
             let mut history = history;
             history.push(&parent);
@@ -129,6 +163,11 @@ impl<R: Read> SegmentReader<R> {
             receipts: roots.receipts,
             writes,
         };
-        StoredBlock { proposed_ms, header, batches, receipts }
+        StoredBlock {
+            proposed_ms,
+            header,
+            batches,
+            receipts,
+        }
     }
 }

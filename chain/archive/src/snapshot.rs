@@ -9,7 +9,9 @@ use bincode::de::Decoder;
 use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
-use wmall_ledger::{Checkpoint, Frontier, Key, KeyRange, decode, encode, join_ranges, part_bits, range_root};
+use wmall_ledger::{
+    Checkpoint, Frontier, Key, KeyRange, decode, encode, join_ranges, part_bits, range_root,
+};
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Digest, Sequence};
 
@@ -54,7 +56,12 @@ pub struct SnapshotIndex {
 
 impl Encode for SnapshotIndex {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { sequence, history, parts, ranges } = self;
+        let Self {
+            sequence,
+            history,
+            parts,
+            ranges,
+        } = self;
         if ranges.is_empty() {
             (sequence, history, parts).encode(encoder)
         } else {
@@ -69,10 +76,17 @@ impl<C> Decode<C> for SnapshotIndex {
         if sequence == VERSION_2 {
             (ranges, sequence) = Decode::decode(decoder)?;
             if ranges.is_empty() {
-                return Err(DecodeError::Other("a version 2 snapshot index has no ranges"));
+                return Err(DecodeError::Other(
+                    "a version 2 snapshot index has no ranges",
+                ));
             }
         }
-        Ok(Self { sequence, history: Decode::decode(decoder)?, parts: Decode::decode(decoder)?, ranges })
+        Ok(Self {
+            sequence,
+            history: Decode::decode(decoder)?,
+            parts: Decode::decode(decoder)?,
+            ranges,
+        })
     }
 }
 
@@ -98,13 +112,19 @@ pub enum BadSnapshot {
 impl SnapshotIndex {
     /// Encodes the index as a file for `chain`.
     pub fn to_bytes(&self, chain: &ChainId) -> Vec<u8> {
-        let magic = if self.ranges.is_empty() { MAGIC } else { MAGIC_2 };
+        let magic = if self.ranges.is_empty() {
+            MAGIC
+        } else {
+            MAGIC_2
+        };
         [&magic[..], &chain.0.0, &encode(self)].concat()
     }
 
     /// Decodes an index file, and checks that it belongs to `chain`.
     pub fn read(bytes: &[u8], chain: &ChainId) -> Result<Self, BadSnapshot> {
-        let body = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_2));
+        let body = bytes
+            .strip_prefix(MAGIC)
+            .or_else(|| bytes.strip_prefix(MAGIC_2));
         let body = body.and_then(|rest| rest.strip_prefix(&chain.0.0));
         let body = body.ok_or_else(|| {
             BadSnapshot::Index("it belongs to another chain or has an unsupported version".into())
@@ -114,7 +134,9 @@ impl SnapshotIndex {
 
     /// Returns the total number of leaves in all parts.
     pub fn leaves(&self) -> u64 {
-        self.parts.iter().fold(0, |sum, part| sum.saturating_add(part.leaves))
+        self.parts
+            .iter()
+            .fold(0, |sum, part| sum.saturating_add(part.leaves))
     }
 
     /// Verifies that the parts' roots combine to the checkpoint's state root.
@@ -127,20 +149,33 @@ impl SnapshotIndex {
             ranges => count == ranges && count <= uniform + 256 * (1 + checkpoint.leaves / 1024),
         };
         let bits = part_bits(self.leaves());
-        let roots = self.parts.iter().enumerate().map(|(number, part)| (self.range(number, bits), part.root));
+        let roots = self
+            .parts
+            .iter()
+            .enumerate()
+            .map(|(number, part)| (self.range(number, bits), part.root));
         let is_its = self.sequence == checkpoint.sequence
             && self.leaves() == checkpoint.leaves
             && is_counted
             && join_ranges(roots) == Some(checkpoint.state);
-        if is_its { Ok(()) } else { Err(BadSnapshot::OtherState) }
+        if is_its {
+            Ok(())
+        } else {
+            Err(BadSnapshot::OtherState)
+        }
     }
 
     fn range(&self, number: usize, bits: u8) -> KeyRange {
         self.ranges.get(number).copied().unwrap_or_else(|| {
-            let prefix = (number as u64).checked_shl(u64::BITS - u32::from(bits)).unwrap_or(0);
+            let prefix = (number as u64)
+                .checked_shl(u64::BITS - u32::from(bits))
+                .unwrap_or(0);
             let mut first = [0; 32];
             first[..8].copy_from_slice(&prefix.to_be_bytes());
-            KeyRange { first, depth: bits.into() }
+            KeyRange {
+                first,
+                depth: bits.into(),
+            }
         })
     }
 
@@ -188,5 +223,9 @@ pub fn check_history(
     let mut history = Frontier::default();
     leaves.for_each(|leaf| history.push_leaf(leaf));
     let is_whole = history.count() == checkpoint.sequence.0.saturating_add(1);
-    if is_whole && history.root() == checkpoint.history { Ok(()) } else { Err(BadSnapshot::History) }
+    if is_whole && history.root() == checkpoint.history {
+        Ok(())
+    } else {
+        Err(BadSnapshot::History)
+    }
 }

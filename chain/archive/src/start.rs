@@ -22,7 +22,12 @@ pub struct SegmentStart {
 impl SegmentStart {
     /// Returns the position before block 1.
     pub fn genesis(chain: &ChainId, time: Time) -> Self {
-        Self { first: Sequence(1), parent: chain.0, time, history: Frontier::default() }
+        Self {
+            first: Sequence(1),
+            parent: chain.0,
+            time,
+            history: Frontier::default(),
+        }
     }
 
     /// Advances the position past `block`.

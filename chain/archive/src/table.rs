@@ -46,8 +46,15 @@ pub struct BlockPlace {
 
 impl SegmentTable {
     pub(crate) fn begin(start: &SegmentStart, offset: u64) -> Self {
-        let waypoints = vec![Waypoint { offset, start: start.clone() }];
-        Self { time: start.time, offsets: vec![offset], waypoints }
+        let waypoints = vec![Waypoint {
+            offset,
+            start: start.clone(),
+        }];
+        Self {
+            time: start.time,
+            offsets: vec![offset],
+            waypoints,
+        }
     }
 
     /// Appends a block of `bytes` bytes. `before` is the chain's position before the block.
@@ -55,7 +62,10 @@ impl SegmentTable {
         let offset = self.end();
         let last = self.waypoints.last().map_or(0, |last| last.offset);
         if offset.saturating_sub(last) >= WAYPOINT_BYTES {
-            self.waypoints.push(Waypoint { offset, start: before.clone() });
+            self.waypoints.push(Waypoint {
+                offset,
+                start: before.clone(),
+            });
         }
         self.offsets.push(offset.saturating_add(bytes));
     }
@@ -73,8 +83,17 @@ impl SegmentTable {
     pub(crate) fn first(&self, count: u64) -> Option<Self> {
         let offsets = self.offsets.get(..=usize::try_from(count).ok()?)?.to_vec();
         let end = *offsets.last()?;
-        let waypoints = self.waypoints.iter().filter(|waypoint| waypoint.offset < end).cloned().collect();
-        Some(Self { time: self.time, offsets, waypoints })
+        let waypoints = self
+            .waypoints
+            .iter()
+            .filter(|waypoint| waypoint.offset < end)
+            .cloned()
+            .collect();
+        Some(Self {
+            time: self.time,
+            offsets,
+            waypoints,
+        })
     }
 
     /// Encodes the segment's trailer: a zero block length as end marker, the table, and the table's length.
@@ -100,9 +119,18 @@ impl SegmentTable {
 
     /// Returns the location of a block, or `None` if it is not in the segment.
     pub fn place(&self, height: Sequence) -> Option<BlockPlace> {
-        let number = height.0.checked_sub(self.waypoints.first()?.start.first.0)?;
-        let end = *self.offsets.get(usize::try_from(number.checked_add(1)?).ok()?)?;
-        let Waypoint { offset, start } = self.waypoints.iter().rfind(|w| w.start.first <= height)?;
-        (*offset < end).then(|| BlockPlace { bytes: *offset..end, start: start.clone(), time: self.time })
+        let number = height
+            .0
+            .checked_sub(self.waypoints.first()?.start.first.0)?;
+        let end = *self
+            .offsets
+            .get(usize::try_from(number.checked_add(1)?).ok()?)?;
+        let Waypoint { offset, start } =
+            self.waypoints.iter().rfind(|w| w.start.first <= height)?;
+        (*offset < end).then(|| BlockPlace {
+            bytes: *offset..end,
+            start: start.clone(),
+            time: self.time,
+        })
     }
 }

@@ -27,7 +27,12 @@ fn golden() -> Chain {
         decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
     let id = genesis.id();
     let mut state: BTreeMap<Key, Vec<u8>> = genesis.state().unwrap();
-    let mut chain = Chain { id, time: genesis.time, blocks: Vec::new(), roots: Vec::new() };
+    let mut chain = Chain {
+        id,
+        time: genesis.time,
+        blocks: Vec::new(),
+        roots: Vec::new(),
+    };
     let (mut parent, mut time, mut epoch) = (id.0, genesis.time, Epoch(0));
     // Repeat the first transaction of each block. The duplicate is skipped and gets no receipt.
     let twice = |mut block: Vec<Transaction>| {
@@ -36,12 +41,22 @@ fn golden() -> Chain {
     };
     for (number, transactions) in (1..).zip(blocks.into_iter().flat_map(twice)) {
         // Every seventh proposal has a timestamp earlier than the previous block's.
-        let proposed_ms = if number % 7 == 0 { time.0 - 3 } else { time.0 + 1 };
+        let proposed_ms = if number % 7 == 0 {
+            time.0 - 3
+        } else {
+            time.0 + 1
+        };
         let half = transactions.len() / 2;
         let parts = [&transactions[..half], &transactions[half..]];
-        let parts = parts.iter().zip([1, 2]).filter(|(part, _)| !part.is_empty());
+        let parts = parts
+            .iter()
+            .zip([1, 2])
+            .filter(|(part, _)| !part.is_empty());
         let batches: Vec<StoredBatch> = parts
-            .map(|(part, origin)| StoredBatch { origin: [origin; 32], payload: join_batch(part) })
+            .map(|(part, origin)| StoredBatch {
+                origin: [origin; 32],
+                payload: join_batch(part),
+            })
             .collect();
         let sequence = Sequence(number);
         let block = Block {
@@ -52,7 +67,13 @@ fn golden() -> Chain {
             proposal: proposal_of((epoch, sequence, proposed_ms), &batches).digest(&id),
             transactions,
         };
-        let Executed { header, outcomes, writes, change, .. } = execute(&Modules, &state, &block).unwrap();
+        let Executed {
+            header,
+            outcomes,
+            writes,
+            change,
+            ..
+        } = execute(&Modules, &state, &block).unwrap();
         for (key, value) in writes {
             match value {
                 Some(value) => state.insert(key, value),
@@ -65,11 +86,18 @@ fn golden() -> Chain {
         });
         let checkpoint = Checkpoint::behind(&header, &state, (state_root(&state), 0)).unwrap();
         chain.roots.push(checkpoint.history);
-        if change.is_some_and(|due| checkpoint.parameters.config().epoch_end(due.asked()) == sequence) {
+        if change
+            .is_some_and(|due| checkpoint.parameters.config().epoch_end(due.asked()) == sequence)
+        {
             epoch.0 += 1;
         }
         (parent, time) = (header.hash(), header.time);
-        chain.blocks.push(StoredBlock { proposed_ms, header, batches, receipts: receipts.collect() });
+        chain.blocks.push(StoredBlock {
+            proposed_ms,
+            header,
+            batches,
+            receipts: receipts.collect(),
+        });
     }
     chain
 }
@@ -77,8 +105,12 @@ fn golden() -> Chain {
 /// Returns the checkpoint at block `height`, as if `state` were the state there.
 fn checkpoint_of(chain: &Chain, height: usize, state: &BTreeMap<Key, Vec<u8>>) -> Checkpoint {
     let header = &chain.blocks[height - 1].header;
-    let behind = Checkpoint::behind(header, state, (state_root(state), state.len() as u64)).unwrap();
-    Checkpoint { history: chain.roots[height - 1], ..behind }
+    let behind =
+        Checkpoint::behind(header, state, (state_root(state), state.len() as u64)).unwrap();
+    Checkpoint {
+        history: chain.roots[height - 1],
+        ..behind
+    }
 }
 
 /// Encodes a segment with the blocks from `start` through `last`.
@@ -145,40 +177,73 @@ fn a_long_segment_can_be_entered_in_its_middle() {
     let mut table = SegmentTable::begin(&start(1), 100);
     (1..=50).for_each(|height| table.add(&start(height), 100_000));
     let place = table.place(Sequence(45)).unwrap();
-    assert_eq!((place.bytes.end, place.start.first), (100 + 45 * 100_000, Sequence(45 - 45 % 11 + 1)));
+    assert_eq!(
+        (place.bytes.end, place.start.first),
+        (100 + 45 * 100_000, Sequence(45 - 45 % 11 + 1))
+    );
     assert!(place.bytes.end - place.bytes.start <= (1 << 20) + 100_000);
-    assert_eq!(table.first(20).unwrap().place(Sequence(20)), table.place(Sequence(20)));
+    assert_eq!(
+        table.first(20).unwrap().place(Sequence(20)),
+        table.place(Sequence(20))
+    );
     assert_eq!(table.first(20).unwrap().place(Sequence(21)), None);
 }
 
 #[test]
 fn a_snapshot_proves_itself_part_by_part() {
     let state: BTreeMap<Key, Vec<u8>> = (0..999u32)
-        .map(|n| (*blake3::hash(&n.to_le_bytes()).as_bytes(), vec![n as u8; 1 + n as usize % 40]))
+        .map(|n| {
+            (
+                *blake3::hash(&n.to_le_bytes()).as_bytes(),
+                vec![n as u8; 1 + n as usize % 40],
+            )
+        })
         .collect();
     let chain = golden();
-    let hashes = chain.blocks.iter().take(30).map(|block| block.header.hash());
-    let mut leaves: Vec<Digest> =
-        std::iter::once(chain.id.0).chain(hashes).map(|hash| wmall_ledger::leaf(&hash)).collect();
+    let hashes = chain
+        .blocks
+        .iter()
+        .take(30)
+        .map(|block| block.header.hash());
+    let mut leaves: Vec<Digest> = std::iter::once(chain.id.0)
+        .chain(hashes)
+        .map(|hash| wmall_ledger::leaf(&hash))
+        .collect();
     let checkpoint = checkpoint_of(&chain, 30, &state);
     let mut part = Vec::new();
-    state.iter().for_each(|(key, value)| write_leaf(&mut part, &(*key, value.clone())));
+    state
+        .iter()
+        .for_each(|(key, value)| write_leaf(&mut part, &(*key, value.clone())));
     let file = wmall_proto::FileId([1; 32]);
     let root = wmall_ledger::part_root(0, &state);
     let index = SnapshotIndex {
         ranges: Vec::new(),
         sequence: Sequence(30),
         history: file,
-        parts: vec![SnapshotPart { file, root, leaves: 999 }],
+        parts: vec![SnapshotPart {
+            file,
+            root,
+            leaves: 999,
+        }],
     };
-    assert_eq!(SnapshotIndex::read(&index.to_bytes(&chain.id), &chain.id).as_ref(), Ok(&index));
+    assert_eq!(
+        SnapshotIndex::read(&index.to_bytes(&chain.id), &chain.id).as_ref(),
+        Ok(&index)
+    );
     assert!(SnapshotIndex::read(&index.to_bytes(&chain.id), &ChainId(Digest([1; 32]))).is_err());
     index.check(&checkpoint).unwrap();
-    assert_eq!(index.read_part(0, &part).unwrap(), state.clone().into_iter().collect::<Vec<_>>());
+    assert_eq!(
+        index.read_part(0, &part).unwrap(),
+        state.clone().into_iter().collect::<Vec<_>>()
+    );
     for at in (0..part.len()).step_by(97) {
         let mut changed = part.clone();
         changed[at] ^= 1;
-        assert_eq!(index.read_part(0, &changed), Err(BadSnapshot::Part(0)), "byte {at}");
+        assert_eq!(
+            index.read_part(0, &changed),
+            Err(BadSnapshot::Part(0)),
+            "byte {at}"
+        );
     }
     assert!(index.read_part(0, &part[1..]).is_err() && index.read_part(1, &part).is_err());
     let mut other = index.clone();
@@ -186,18 +251,30 @@ fn a_snapshot_proves_itself_part_by_part() {
     assert_eq!(other.check(&checkpoint), Err(BadSnapshot::OtherState));
     check_history(leaves.iter().copied(), &checkpoint).unwrap();
     leaves.swap(3, 4);
-    assert_eq!(check_history(leaves.into_iter(), &checkpoint), Err(BadSnapshot::History));
+    assert_eq!(
+        check_history(leaves.into_iter(), &checkpoint),
+        Err(BadSnapshot::History)
+    );
 }
 
 #[test]
 fn a_segment_has_its_blocks_and_proves_them_by_the_checkpoint_at_its_end() {
     let chain = golden();
     let skipped = |block: &StoredBlock| {
-        let all = block.batches.iter().map(|b| wmall_ledger::read_batch(&b.payload).unwrap().len());
+        let all = block
+            .batches
+            .iter()
+            .map(|b| wmall_ledger::read_batch(&b.payload).unwrap().len());
         all.sum::<usize>() - block.receipts.len()
     };
-    let (skipped, epoch) = (chain.blocks.iter().map(skipped).sum::<usize>(), chain.blocks[399].header.epoch);
-    assert!(skipped > 0 && epoch >= Epoch(1), "{skipped} transactions passed over, {epoch:?}");
+    let (skipped, epoch) = (
+        chain.blocks.iter().map(skipped).sum::<usize>(),
+        chain.blocks[399].header.epoch,
+    );
+    assert!(
+        skipped > 0 && epoch >= Epoch(1),
+        "{skipped} transactions passed over, {epoch:?}"
+    );
     let mut start = SegmentStart::genesis(&chain.id, chain.time);
     for cut in [[1, 90], [91, 400]] {
         let bytes = segment(&chain, start.clone(), cut[1]);
@@ -218,7 +295,11 @@ fn a_longer_segment_begins_with_the_bytes_of_a_shorter_one() {
     assert_eq!(short[..end], long[..end]);
     // The 61st block has transactions; the 62nd is idle.
     let longer = segment(&chain, start(), 62);
-    assert!(longer.len() - long.len() <= 24, "an idle block takes {} bytes", longer.len() - long.len());
+    assert!(
+        longer.len() - long.len() <= 24,
+        "an idle block takes {} bytes",
+        longer.len() - long.len()
+    );
 }
 
 /// Validators of different releases must write identical files.
@@ -242,45 +323,81 @@ fn no_changed_byte_goes_unnoticed() {
         let found = read(&chain, &changed);
         // Some integers have an alternative, longer encoding, which decodes to the same blocks.
         let is_same = found.as_ref().is_ok_and(|(found, _)| *found == blocks);
-        assert!(is_same || found.is_err() || found.is_ok_and(|(_, other)| other != root), "byte {at}");
+        assert!(
+            is_same || found.is_err() || found.is_ok_and(|(_, other)| other != root),
+            "byte {at}"
+        );
     }
     for cut in 0..end {
         assert!(read(&chain, &bytes[..cut]).is_err(), "{cut} bytes");
     }
     let other = ChainId(Digest([1; 32]));
-    assert!(matches!(SegmentReader::open(&bytes[..], &other), Err(BadSegment::OtherChain)));
+    assert!(matches!(
+        SegmentReader::open(&bytes[..], &other),
+        Err(BadSegment::OtherChain)
+    ));
 }
 
 #[test]
 fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
     let file = wmall_proto::FileId([7; 32]);
-    let name = |kind, first, last| ArchiveName { kind, last: Sequence(last), first: Sequence(first), file };
+    let name = |kind, first, last| ArchiveName {
+        kind,
+        last: Sequence(last),
+        first: Sequence(first),
+        file,
+    };
     let mut all: Vec<String> = [(1, 9), (10, 99), (100, 100)]
         .map(|(first, last)| name(Kind::Segment, first, last).to_string())
         .into();
     all.sort();
     let before = ArchiveName::before(Kind::Segment, Sequence(10)).unwrap();
-    let found = all.iter().find(|other| other.as_str() > before.as_str()).unwrap();
+    let found = all
+        .iter()
+        .find(|other| other.as_str() > before.as_str())
+        .unwrap();
     assert_eq!(found.parse(), Ok(name(Kind::Segment, 10, 99)));
     let tail = name(Kind::Tail, 1, 9);
     assert_eq!(tail.object_with(7).unwrap().as_str().parse(), Ok(tail));
     let fine = tail.to_string();
-    for junk in
-        ["", "tails/", &fine[..fine.len() - 1], &fine.replace("tails", "heads"), &fine.replacen('0', "", 1)]
-    {
+    for junk in [
+        "",
+        "tails/",
+        &fine[..fine.len() - 1],
+        &fine.replace("tails", "heads"),
+        &fine.replacen('0', "", 1),
+    ] {
         assert!(junk.parse::<ArchiveName>().is_err(), "{junk:?}");
     }
-    assert!(name(Kind::Tail, 9, 1).to_string().parse::<ArchiveName>().is_err());
+    assert!(
+        name(Kind::Tail, 9, 1)
+            .to_string()
+            .parse::<ArchiveName>()
+            .is_err()
+    );
     let chain = ChainId(Digest([0xab; 32]));
-    assert_eq!(long_bucket(&chain).unwrap().as_str(), "chain-abababababababab");
-    assert_eq!(short_bucket(&chain).unwrap().as_str(), "chain-abababababababab-short");
+    assert_eq!(
+        long_bucket(&chain).unwrap().as_str(),
+        "chain-abababababababab"
+    );
+    assert_eq!(
+        short_bucket(&chain).unwrap().as_str(),
+        "chain-abababababababab-short"
+    );
 }
 
 #[test]
 fn an_hour_of_a_transaction_a_second_is_one_segment() {
     let rule = ArchiveRule::default();
     // One block per second and a checkpoint every ten blocks, up to the first checkpoint after one hour.
-    let (mut sealed, mut open) = (0, Open { bytes: 0, blocks: 0, since: Time(0) });
+    let (mut sealed, mut open) = (
+        0,
+        Open {
+            bytes: 0,
+            blocks: 0,
+            since: Time(0),
+        },
+    );
     for second in 0..3610u64 {
         if open.blocks == 0 {
             open.since = Time(second * 1000);
@@ -291,14 +408,25 @@ fn an_hour_of_a_transaction_a_second_is_one_segment() {
         }
     }
     assert_eq!((sealed, open.blocks), (1, 0));
-    let full = |bytes, blocks, age| Open { bytes, blocks, since: Time(0) }.is_full(&rule, Time(age));
+    let full = |bytes, blocks, age| {
+        Open {
+            bytes,
+            blocks,
+            since: Time(0),
+        }
+        .is_full(&rule, Time(age))
+    };
     assert!(full(64 << 20, 1, 0) && full(1, 10_000, 0) && full(1, 1, 3_600_000));
     assert!(!full((64 << 20) - 1, 9_999, 3_599_999));
 }
 
 #[test]
 fn each_validator_has_its_turn_and_the_first_goes_round() {
-    let delays = |first| (0..4).map(|seat| turn_delay_ms(Sequence(first), seat, 4, 128)).collect::<Vec<_>>();
+    let delays = |first| {
+        (0..4)
+            .map(|seat| turn_delay_ms(Sequence(first), seat, 4, 128))
+            .collect::<Vec<_>>()
+    };
     assert_eq!(delays(1), [0, 2000, 4000, 6000]);
     assert_eq!(delays(129), [6000, 0, 2000, 4000]);
     assert_eq!(delays(128 * 6 + 1), [4000, 6000, 0, 2000]);

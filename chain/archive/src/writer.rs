@@ -27,9 +27,22 @@ impl SegmentWriter {
     /// Starts a segment. Returns the writer and the encoded segment header.
     pub fn begin(chain: &ChainId, start: SegmentStart) -> (Self, Vec<u8>) {
         let body = encode(&start);
-        let head = [&MAGIC[..], &chain.0.0, &(body.len() as u32).to_le_bytes(), &body].concat();
+        let head = [
+            &MAGIC[..],
+            &chain.0.0,
+            &(body.len() as u32).to_le_bytes(),
+            &body,
+        ]
+        .concat();
         let table = SegmentTable::begin(&start, head.len() as u64);
-        (Self { end: start.clone(), start, table }, head)
+        (
+            Self {
+                end: start.clone(),
+                start,
+                table,
+            },
+            head,
+        )
     }
 
     /// Appends the next block and returns its encoding. Fails if the block does not follow the previous one.
@@ -38,7 +51,10 @@ impl SegmentWriter {
         if sequence != self.end.first || block.header.parent != self.end.parent {
             return Err(BadSegment::Block(
                 sequence,
-                format!("it does not follow the previous block; expected block {}", self.end.first),
+                format!(
+                    "it does not follow the previous block; expected block {}",
+                    self.end.first
+                ),
             ));
         }
         let before = self.end.clone();

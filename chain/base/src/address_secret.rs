@@ -14,12 +14,20 @@ pub struct AddressSecret([u8; 32]);
 impl AddressSecret {
     /// Derives the secret from a merchant's key.
     pub fn of(key: &KeyFile) -> Self {
-        Self(blake3::derive_key("wmall 2026 address secret v1", &key.seed()))
+        Self(blake3::derive_key(
+            "wmall 2026 address secret v1",
+            &key.seed(),
+        ))
     }
 
     /// Reads a file that [`Self::save`] wrote.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        read_secret(path, HEAD, "not an address secret; `wmall mall secret` saves one").map(Self)
+        read_secret(
+            path,
+            HEAD,
+            "not an address secret; `wmall mall secret` saves one",
+        )
+        .map(Self)
     }
 
     /// Writes the secret to a new file with mode 0600. Fails if the file exists.

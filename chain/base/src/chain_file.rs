@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use wmall_base::human;
-use wmall_ledger::{AccountId, ArchiveRule, Council, FirstAsset, Genesis, Parameters, Predecessor, encode};
+use wmall_ledger::{
+    AccountId, ArchiveRule, Council, FirstAsset, Genesis, Parameters, Predecessor, encode,
+};
 use wmall_rbft::Time;
 
 use crate::encoded::Hex;
@@ -29,7 +31,10 @@ pub struct CouncilEntry {
 impl CouncilEntry {
     /// Creates a council in which more than half of `keys` must sign.
     pub fn by_majority(keys: Vec<Hex>) -> Self {
-        Self { threshold: keys.len() as u8 / 2 + 1, keys }
+        Self {
+            threshold: keys.len() as u8 / 2 + 1,
+            keys,
+        }
     }
 }
 
@@ -90,15 +95,35 @@ impl TryFrom<WrittenRule> for ArchiveRuleEntry {
     type Error = String;
 
     fn try_from(rule: WrittenRule) -> Result<Self, String> {
-        let WrittenRule { segment_bytes, segment_blocks, snapshot_blocks, .. } = rule;
-        Ok(Self { segment_bytes, segment_blocks, segment_ms: rule.age_ms()?, snapshot_blocks })
+        let WrittenRule {
+            segment_bytes,
+            segment_blocks,
+            snapshot_blocks,
+            ..
+        } = rule;
+        Ok(Self {
+            segment_bytes,
+            segment_blocks,
+            segment_ms: rule.age_ms()?,
+            snapshot_blocks,
+        })
     }
 }
 
 impl Default for ArchiveRuleEntry {
     fn default() -> Self {
-        let ArchiveRule { bytes, blocks, age_ms, snapshot_blocks } = ArchiveRule::default();
-        Self { segment_bytes: bytes, segment_blocks: blocks, segment_ms: age_ms, snapshot_blocks }
+        let ArchiveRule {
+            bytes,
+            blocks,
+            age_ms,
+            snapshot_blocks,
+        } = ArchiveRule::default();
+        Self {
+            segment_bytes: bytes,
+            segment_blocks: blocks,
+            segment_ms: age_ms,
+            snapshot_blocks,
+        }
     }
 }
 
@@ -175,7 +200,11 @@ impl ChainFile {
             name: entry.name.clone(),
             decimals: entry.decimals,
             issuer: AccountId(entry.issuer.0),
-            balances: entry.balances.iter().map(|b| (AccountId(b.account.0), b.units)).collect(),
+            balances: entry
+                .balances
+                .iter()
+                .map(|b| (AccountId(b.account.0), b.units))
+                .collect(),
         };
         let mut keys: Vec<_> = self.council.keys.iter().map(|key| key.0).collect();
         keys.sort_unstable();
@@ -184,11 +213,15 @@ impl ChainFile {
             parameters: Parameters::from(&self.parameters),
             time: Time(self.time_ms),
             validators: Vec::new(),
-            council: Council { keys, threshold: self.council.threshold },
+            council: Council {
+                keys,
+                threshold: self.council.threshold,
+            },
             assets: self.assets.iter().map(asset).collect(),
-            predecessor: self
-                .predecessor
-                .map(|before| Predecessor { chain: before.chain.0, checkpoint: before.checkpoint.0 }),
+            predecessor: self.predecessor.map(|before| Predecessor {
+                chain: before.chain.0,
+                checkpoint: before.checkpoint.0,
+            }),
             archive: self.archive.rule(),
         }
     }

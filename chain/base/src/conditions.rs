@@ -37,6 +37,7 @@ impl ArchiveView {
     ///
     /// A metadata restore raises the version by at least 65,536, which invalidates earlier scans.
     pub fn is_scanned_at(&self, map_version: u64) -> bool {
-        self.scanned_map_version.is_some_and(|scanned| scanned.abs_diff(map_version) < 1 << 16)
+        self.scanned_map_version
+            .is_some_and(|scanned| scanned.abs_diff(map_version) < 1 << 16)
     }
 }

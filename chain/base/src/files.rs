@@ -29,11 +29,17 @@ pub enum FileError {
 }
 
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> FileError + '_ {
-    |source| FileError::Io { path: path.display().to_string(), source }
+    |source| FileError::Io {
+        path: path.display().to_string(),
+        source,
+    }
 }
 
 pub(crate) fn malformed(path: &Path, why: impl ToString) -> FileError {
-    FileError::Malformed { path: path.display().to_string(), why: why.to_string() }
+    FileError::Malformed {
+        path: path.display().to_string(),
+        why: why.to_string(),
+    }
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, FileError> {
@@ -48,7 +54,11 @@ pub(crate) fn read_key(path: &Path) -> Result<String, FileError> {
 /// Creates a file with permissions `mode`, and syncs it and its directory. Fails if the file exists.
 pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
     let write = || {
-        let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(path)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
         match path.parent() {
@@ -61,8 +71,12 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileEr
 
 /// Reads a file that [`write_secret`] wrote with this first line. `why` describes any other file.
 pub fn read_secret(path: &Path, head: &str, why: &str) -> Result<[u8; 32], FileError> {
-    let secret = read_key(path)?.strip_prefix(head).and_then(|hex| hex.trim().parse().ok());
-    secret.map(|Hex(secret)| secret).ok_or_else(|| malformed(path, why))
+    let secret = read_key(path)?
+        .strip_prefix(head)
+        .and_then(|hex| hex.trim().parse().ok());
+    secret
+        .map(|Hex(secret)| secret)
+        .ok_or_else(|| malformed(path, why))
 }
 
 /// Writes a secret to a new file with mode 0600, after the line `head`.

@@ -52,7 +52,9 @@ pub struct GenesisDirectory {
 impl GenesisDirectory {
     /// Creates a handle for the directory `folder`, without accessing it.
     pub fn new(folder: &Path) -> Self {
-        Self { folder: folder.to_path_buf() }
+        Self {
+            folder: folder.to_path_buf(),
+        }
     }
 
     /// Returns whether the directory contains `chain.toml`.
@@ -70,7 +72,9 @@ impl GenesisDirectory {
         let protocol = chain.genesis().protocol();
         if protocol > FirstUpgrade::FROM {
             chain.version = Genesis::version_for(FirstUpgrade::FROM);
-            sections.entry(FirstUpgrade(protocol).section()).or_default();
+            sections
+                .entry(FirstUpgrade(protocol).section())
+                .or_default();
             notice = format!(
                 "# Every validator and follower of this chain needs a release with protocol {protocol}.\n"
             );
@@ -94,9 +98,13 @@ impl GenesisDirectory {
         let parse = || {
             let mut document = DeTable::parse(&text)?;
             let modules = document.get_mut().remove(MODULES);
-            let sections =
-                modules.map(|modules| Sections::deserialize(modules.into_deserializer())).transpose()?;
-            Ok((ChainFile::deserialize(document.into_deserializer())?, sections.unwrap_or_default()))
+            let sections = modules
+                .map(|modules| Sections::deserialize(modules.into_deserializer()))
+                .transpose()?;
+            Ok((
+                ChainFile::deserialize(document.into_deserializer())?,
+                sections.unwrap_or_default(),
+            ))
         };
         parse().map_err(|mut error: toml::de::Error| {
             error.set_input(Some(&text));
@@ -117,7 +125,11 @@ impl GenesisDirectory {
         let signature = key.signer().sign(&chain.signed(&sections, &address));
         let public = Hex(key.public());
         let path = self.folder.join(VALIDATORS).join(format!("{public}.toml"));
-        let file = ValidatorFile { key: public, address, signature: Bytes(signature.to_vec()) };
+        let file = ValidatorFile {
+            key: public,
+            address,
+            signature: Bytes(signature.to_vec()),
+        };
         let text = toml::to_string(&file).map_err(|e| malformed(&path, e))?;
         write_new(&path, &text, 0o644)?;
         Ok(path)
@@ -139,9 +151,14 @@ impl GenesisDirectory {
 
     fn validator_files(&self) -> Result<Vec<PathBuf>, FileError> {
         let folder = self.folder.join(VALIDATORS);
-        let paths = fs::read_dir(&folder).map_err(at(&folder))?.map(|entry| Ok(entry?.path()));
+        let paths = fs::read_dir(&folder)
+            .map_err(at(&folder))?
+            .map(|entry| Ok(entry?.path()));
         let paths: Vec<PathBuf> = paths.collect::<std::io::Result<_>>().map_err(at(&folder))?;
-        Ok(paths.into_iter().filter(|path| path.extension().is_some_and(|e| e == "toml")).collect())
+        Ok(paths
+            .into_iter()
+            .filter(|path| path.extension().is_some_and(|e| e == "toml"))
+            .collect())
     }
 
     /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
@@ -149,18 +166,32 @@ impl GenesisDirectory {
     pub fn load(&self) -> Result<Genesis, GenesisError> {
         let ((chain, sections), mut validators) = (self.chain()?, BTreeMap::new());
         for path in self.validator_files()? {
-            let file: ValidatorFile = toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;
+            let file: ValidatorFile =
+                toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;
             let signature = file.signature.0.try_into().unwrap_or([0; 64]);
-            if !Zip215.check(&file.key.0, &chain.signed(&sections, &file.address), &signature) {
+            if !Zip215.check(
+                &file.key.0,
+                &chain.signed(&sections, &file.address),
+                &signature,
+            ) {
                 return Err(malformed(
                     &path,
                     "the signature does not match this chain.toml, address and key",
                 )
                 .into());
             }
-            validators.insert(file.key.0, FirstValidator { key: file.key.0, address: file.address });
+            validators.insert(
+                file.key.0,
+                FirstValidator {
+                    key: file.key.0,
+                    address: file.address,
+                },
+            );
         }
-        let genesis = Genesis { validators: validators.into_values().collect(), ..chain.genesis() };
+        let genesis = Genesis {
+            validators: validators.into_values().collect(),
+            ..chain.genesis()
+        };
         genesis.check()?;
         Ok(genesis)
     }

@@ -50,7 +50,14 @@ impl KeyFile {
         let mode = fs::metadata(path).map_err(at(path))?.permissions().mode();
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
         let is_credential = credentials.is_some_and(|folder| path.starts_with(folder));
-        if mode & (if is_credential { FORBIDDEN_CREDENTIAL_MODE_BITS } else { FORBIDDEN_MODE_BITS }) != 0 {
+        if mode
+            & (if is_credential {
+                FORBIDDEN_CREDENTIAL_MODE_BITS
+            } else {
+                FORBIDDEN_MODE_BITS
+            })
+            != 0
+        {
             return Err(malformed(
                 path,
                 "other users can access this key file; restrict it with `chmod 600`",
@@ -74,15 +81,26 @@ impl KeyFile {
 
     /// Writes the key to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        let previous =
-            String::from_iter(self.previous.iter().map(|seed| format!("previous {}\n", Hex(*seed))));
-        let text = format!("{HEAD}\n{}\n{}{previous}", Hex(self.seed()), self.account_line());
+        let previous = String::from_iter(
+            self.previous
+                .iter()
+                .map(|seed| format!("previous {}\n", Hex(*seed))),
+        );
+        let text = format!(
+            "{HEAD}\n{}\n{}{previous}",
+            Hex(self.seed()),
+            self.account_line()
+        );
         write_new(path, &text, 0o600)
     }
 
     /// Returns the key with these 32 secret bytes.
     pub fn of_seed(seed: [u8; 32]) -> Self {
-        Self { key: SigningKey::from(seed), account: None, previous: Vec::new() }
+        Self {
+            key: SigningKey::from(seed),
+            account: None,
+            previous: Vec::new(),
+        }
     }
 
     /// Returns the 32 secret bytes.
@@ -97,14 +115,19 @@ impl KeyFile {
 
     /// Returns the account for which the key signs: that of [`Self::for_account`], or else the one derived from the key.
     pub fn account(&self) -> AccountId {
-        self.account.unwrap_or_else(|| AccountId::of(&self.public()))
+        self.account
+            .unwrap_or_else(|| AccountId::of(&self.public()))
     }
 
     /// Returns the key as a signer of an account that has it as a replacement, or among several keys. Every call that
     /// takes the result acts for that account. [`Self::save`] stores only the key.
     #[must_use]
     pub fn for_account(&self, account: AccountId) -> Self {
-        Self { key: self.key, account: Some(account), previous: self.previous.clone() }
+        Self {
+            key: self.key,
+            account: Some(account),
+            previous: self.previous.clone(),
+        }
     }
 
     /// Returns a signer that uses this key.
@@ -114,8 +137,13 @@ impl KeyFile {
 
     /// Signs a transaction as its only signer.
     pub fn sign(&self, unsigned: Unsigned) -> Transaction {
-        let mut transaction =
-            Transaction { unsigned: Unsigned { signatures: 1, ..unsigned }, signatures: Vec::new() };
+        let mut transaction = Transaction {
+            unsigned: Unsigned {
+                signatures: 1,
+                ..unsigned
+            },
+            signatures: Vec::new(),
+        };
         self.add_to(&mut transaction);
         transaction
     }
@@ -125,7 +153,10 @@ impl KeyFile {
         let (id, key) = (transaction.unsigned.id(), self.public());
         let signatures = &mut transaction.signatures;
         signatures.retain(|signed| signed.key != key);
-        signatures.push(Signed { key, signature: self.signer().sign(&id.0) });
+        signatures.push(Signed {
+            key,
+            signature: self.signer().sign(&id.0),
+        });
         signatures.sort_by_key(|signed| signed.key);
     }
 
@@ -137,7 +168,10 @@ impl KeyFile {
     /// Fails if the operating system gives no random numbers.
     pub fn successor(&self) -> std::io::Result<Self> {
         let previous = self.lineage().map(|key| key.seed()).collect();
-        Ok(Self { previous, ..Self::generate()?.for_account(self.account()) })
+        Ok(Self {
+            previous,
+            ..Self::generate()?.for_account(self.account())
+        })
     }
 
     /// Returns this key, and then those that it replaced, newest first.
@@ -149,8 +183,12 @@ impl KeyFile {
     }
 
     pub(crate) fn account_line(&self) -> String {
-        let other = self.account.filter(|account| *account != AccountId::of(&self.public()));
-        other.map(|account| format!("account {}\n", account.address())).unwrap_or_default()
+        let other = self
+            .account
+            .filter(|account| *account != AccountId::of(&self.public()));
+        other
+            .map(|account| format!("account {}\n", account.address()))
+            .unwrap_or_default()
     }
 
     /// Reads the lines after the key. Other lines are comments, as they are for earlier releases.
@@ -164,9 +202,11 @@ impl KeyFile {
                 ["account", address] => {
                     self.account = Some(address.parse().map_err(|why| malformed(path, why))?)
                 }
-                ["previous", seed] => self
-                    .previous
-                    .push(seed.parse::<Hex>().map_err(|_| malformed(path, "a previous key is damaged"))?.0),
+                ["previous", seed] => self.previous.push(
+                    seed.parse::<Hex>()
+                        .map_err(|_| malformed(path, "a previous key is damaged"))?
+                        .0,
+                ),
                 _ => {}
             }
         }
@@ -184,7 +224,9 @@ pub fn parse_public_key(text: &str) -> Result<PublicKey, String> {
 
 /// Reads a public key in either form, for `#[serde(deserialize_with)]`.
 pub fn deserialize_key<'de, D: Deserializer<'de>>(from: D) -> Result<Hex, D::Error> {
-    parse_key(&String::deserialize(from)?).map(Hex).map_err(D::Error::custom)
+    parse_key(&String::deserialize(from)?)
+        .map(Hex)
+        .map_err(D::Error::custom)
 }
 
 /// Reads a list of public keys in either form, for `#[serde(deserialize_with)]`.
@@ -206,10 +248,19 @@ mod tests {
         let key = KeyFile::generate().unwrap();
         key.save(&path).unwrap();
         assert_eq!(KeyFile::load(&path).unwrap().public(), key.public());
-        assert!(KeyFile::generate().unwrap().save(&path).is_err(), "a key is never overwritten");
+        assert!(
+            KeyFile::generate().unwrap().save(&path).is_err(),
+            "a key is never overwritten"
+        );
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
-        assert!(matches!(KeyFile::load(&path), Err(FileError::Malformed { .. })));
-        assert_eq!(parse_public_key(&Hex(key.public()).to_string()), Ok(key.public()));
+        assert!(matches!(
+            KeyFile::load(&path),
+            Err(FileError::Malformed { .. })
+        ));
+        assert_eq!(
+            parse_public_key(&Hex(key.public()).to_string()),
+            Ok(key.public())
+        );
         assert!(parse_public_key("00").is_err());
     }
 }

@@ -20,8 +20,8 @@ mod units;
 
 pub use address_secret::AddressSecret;
 pub use chain_file::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry, PredecessorEntry,
-    Sections,
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry,
+    PredecessorEntry, Sections,
 };
 pub use code::ApiCode;
 pub use conditions::{ArchiveView, DiskView, RejoinView};

@@ -47,28 +47,65 @@ struct FeesWithTexts {
 fn with_texts<S: Serializer>(fees: &FeeView, to: S) -> Result<S::Ok, S::Error> {
     let [base_text, per_byte_text, per_leaf_text] =
         [fees.base, fees.per_byte, fees.per_leaf].map(|n| n.to_string());
-    FeesWithTexts { fees: fees.clone(), base_text, per_byte_text, per_leaf_text }.serialize(to)
+    FeesWithTexts {
+        fees: fees.clone(),
+        base_text,
+        per_byte_text,
+        per_leaf_text,
+    }
+    .serialize(to)
 }
 
 impl From<&Parameters> for ParametersView {
     fn from(parameters: &Parameters) -> Self {
-        let Parameters { checkpoint_interval, archive_bound, max_batches, max_batch_bytes, fees } =
-            *parameters;
-        let FeeRule { asset, base, per_byte, per_leaf } = fees;
-        let fees = FeeView { asset: asset.0, base, per_byte, per_leaf };
-        Self { checkpoint_interval, archive_bound, max_batches, max_batch_bytes, fees }
+        let Parameters {
+            checkpoint_interval,
+            archive_bound,
+            max_batches,
+            max_batch_bytes,
+            fees,
+        } = *parameters;
+        let FeeRule {
+            asset,
+            base,
+            per_byte,
+            per_leaf,
+        } = fees;
+        let fees = FeeView {
+            asset: asset.0,
+            base,
+            per_byte,
+            per_leaf,
+        };
+        Self {
+            checkpoint_interval,
+            archive_bound,
+            max_batches,
+            max_batch_bytes,
+            fees,
+        }
     }
 }
 
 impl From<&ParametersView> for Parameters {
     fn from(view: &ParametersView) -> Self {
-        let FeeView { asset, base, per_byte, per_leaf } = view.fees;
+        let FeeView {
+            asset,
+            base,
+            per_byte,
+            per_leaf,
+        } = view.fees;
         Self {
             checkpoint_interval: view.checkpoint_interval,
             archive_bound: view.archive_bound,
             max_batches: view.max_batches,
             max_batch_bytes: view.max_batch_bytes,
-            fees: FeeRule { asset: AssetId(asset), base, per_byte, per_leaf },
+            fees: FeeRule {
+                asset: AssetId(asset),
+                base,
+                per_byte,
+                per_leaf,
+            },
         }
     }
 }

@@ -30,16 +30,24 @@ pub enum SealError {
 impl KeyFile {
     /// Encrypts the key with `passphrase` and writes it to a new file. Fails if the file exists.
     pub fn seal(&self, path: &Path, passphrase: &str) -> Result<(), SealError> {
-        let blocks: Result<String, _> = self.lineage().map(|key| key.seal_block(path, passphrase)).collect();
+        let blocks: Result<String, _> = self
+            .lineage()
+            .map(|key| key.seal_block(path, passphrase))
+            .collect();
         Ok(write_new(path, &(blocks? + &self.account_line()), 0o600)?)
     }
 
     fn seal_block(&self, path: &Path, passphrase: &str) -> Result<String, SealError> {
         let failed = |why: &dyn std::fmt::Display| malformed(path, why);
         let key = [&OCTETS[..], &self.seed()].concat();
-        let algorithm = AlgorithmIdentifierRef { oid: ED25519, parameters: None };
+        let algorithm = AlgorithmIdentifierRef {
+            oid: ED25519,
+            parameters: None,
+        };
         let sealed = PrivateKeyInfo::new(algorithm, &key).encrypt(OsRng, passphrase);
-        let text = sealed.map_err(|e| failed(&e))?.to_pem(EncryptedPrivateKeyInfo::PEM_LABEL, LineEnding::LF);
+        let text = sealed
+            .map_err(|e| failed(&e))?
+            .to_pem(EncryptedPrivateKeyInfo::PEM_LABEL, LineEnding::LF);
         Ok(text.map_err(|e| failed(&e))?.to_string())
     }
 
@@ -50,7 +58,8 @@ impl KeyFile {
         let mut blocks = text.split_inclusive(END).map(str::trim);
         let mut key = Self::unseal_block(path, blocks.next().unwrap_or_default(), passphrase)?;
         for block in blocks.filter(|block| block.ends_with(END)) {
-            key.previous.push(Self::unseal_block(path, block, passphrase)?.seed());
+            key.previous
+                .push(Self::unseal_block(path, block, passphrase)?.seed());
         }
         Ok(key.with_lines(path, text.lines())?)
     }
@@ -63,8 +72,13 @@ impl KeyFile {
         let opened = sealed.decrypt(passphrase);
         let opened = opened.map_err(|_| SealError::Passphrase(path.display().to_string()))?;
         let key = PrivateKeyInfo::try_from(opened.as_bytes()).map_err(|_| other())?;
-        let seed = key.private_key.strip_prefix(&OCTETS).filter(|_| key.algorithm.oid == ED25519);
-        let seed = seed.and_then(|seed| <[u8; 32]>::try_from(seed).ok()).ok_or_else(other)?;
+        let seed = key
+            .private_key
+            .strip_prefix(&OCTETS)
+            .filter(|_| key.algorithm.oid == ED25519);
+        let seed = seed
+            .and_then(|seed| <[u8; 32]>::try_from(seed).ok())
+            .ok_or_else(other)?;
         Ok(Self::of_seed(seed))
     }
 }
@@ -78,10 +92,23 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (path, key) = (folder.path().join("sealed"), KeyFile::generate().unwrap());
         key.seal(&path, "correct horse").unwrap();
-        assert!(read_key(&path).unwrap().starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----\n"));
-        assert_eq!(KeyFile::unseal(&path, "correct horse").unwrap().public(), key.public());
-        assert!(matches!(KeyFile::unseal(&path, "battery"), Err(SealError::Passphrase(_))));
-        assert!(matches!(key.seal(&path, "again"), Err(SealError::File(_))), "a key is never overwritten");
+        assert!(
+            read_key(&path)
+                .unwrap()
+                .starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----\n")
+        );
+        assert_eq!(
+            KeyFile::unseal(&path, "correct horse").unwrap().public(),
+            key.public()
+        );
+        assert!(matches!(
+            KeyFile::unseal(&path, "battery"),
+            Err(SealError::Passphrase(_))
+        ));
+        assert!(
+            matches!(key.seal(&path, "again"), Err(SealError::File(_))),
+            "a key is never overwritten"
+        );
     }
 
     /// The fixture was created with `openssl genpkey -algorithm ed25519 | openssl pkcs8 -topk8 -scrypt`.
@@ -91,6 +118,9 @@ mod tests {
         let path = folder.path().join("sealed");
         std::fs::write(&path, include_str!("../tests/openssl.pem")).unwrap();
         let key = KeyFile::unseal(&path, "correct horse").unwrap();
-        assert_eq!(crate::Hex(key.public()).to_string(), include_str!("../tests/openssl.pub").trim());
+        assert_eq!(
+            crate::Hex(key.public()).to_string(),
+            include_str!("../tests/openssl.pub").trim()
+        );
     }
 }

@@ -140,14 +140,17 @@ pub struct ReleaseView {
 impl StatusView {
     /// Returns the number of validators that must vote for a block.
     pub fn quorum(&self) -> u64 {
-        let quorum = u32::try_from(self.validators).ok().and_then(|size| wmall_rbft::Quorum::new(size).ok());
+        let quorum = u32::try_from(self.validators)
+            .ok()
+            .and_then(|size| wmall_rbft::Quorum::new(size).ok());
         quorum.map_or(self.validators, |quorum| quorum.quorum().into())
     }
 
     /// Returns whether the validator is in the validator set but currently must not vote.
     pub fn abstains(&self) -> bool {
         let is_barred = self.rejoin.is_some() || self.adopting_height.is_some();
-        self.seat.is_some() && (is_barred || matches!(&*self.state, "rejoining" | "diverged" | "forked"))
+        self.seat.is_some()
+            && (is_barred || matches!(&*self.state, "rejoining" | "diverged" | "forked"))
     }
 
     /// Returns whether the validator is connected to too few others to collect a quorum of votes.
@@ -175,8 +178,10 @@ impl StatusView {
     /// one. `locating` does not count, because every validator checks its position from time to time. A follower
     /// that reaches no validator counts, as it may have lost its seat.
     pub fn is_behind(&self) -> bool {
-        matches!(&*self.state, "" | "negotiating" | "updating" | "diverged" | "forked")
-            || self.seat.is_none() && self.connected == 0
+        matches!(
+            &*self.state,
+            "" | "negotiating" | "updating" | "diverged" | "forked"
+        ) || self.seat.is_none() && self.connected == 0
     }
 }
 

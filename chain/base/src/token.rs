@@ -73,7 +73,15 @@ impl Token {
     /// `name` identifies the token's owner. An operator token can also read the validator's settings and log,
     /// and change settings.
     pub fn add_to(path: &Path, name: &str, is_operator: bool) -> Result<Self, FileError> {
-        Self::add_with_role(path, name, if is_operator { TokenRole::Operator } else { TokenRole::Auditor })
+        Self::add_with_role(
+            path,
+            name,
+            if is_operator {
+                TokenRole::Operator
+            } else {
+                TokenRole::Auditor
+            },
+        )
     }
 
     /// Like [`Self::add_to`], for any role.
@@ -89,11 +97,19 @@ impl Token {
             ));
         }
         wmall_base::key_material::protect(path).map_err(at(path))?;
-        let mut file = File::options().append(true).create(true).mode(0o600).open(path).map_err(at(path))?;
+        let mut file = File::options()
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(path)
+            .map_err(at(path))?;
         // The lock serialises concurrent callers, so that none overwrites another's line.
         file.lock().map_err(at(path))?;
         let known = read(path)?;
-        if known.lines().any(|line| line.split_whitespace().next() == Some(name)) {
+        if known
+            .lines()
+            .any(|line| line.split_whitespace().next() == Some(name))
+        {
             return Err(malformed(
                 path,
                 format!("{name} already has a token; remove its line from this file first"),
@@ -101,7 +117,11 @@ impl Token {
         }
         let token = Self(random_bytes().map_err(at(path))?);
 
-        let start = if known.is_empty() || known.ends_with('\n') { "" } else { "\n" };
+        let start = if known.is_empty() || known.ends_with('\n') {
+            ""
+        } else {
+            "\n"
+        };
         let line = format!("{start}{}\n", role.line(name, &token.hash()));
         // Only appending, in the file's own encoding, leaves the other tokens intact after a crash.
         let mut add = || {
@@ -148,10 +168,15 @@ mod tests {
     fn a_file_has_the_hash_of_each_token_and_no_token() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("tokens");
-        let (one, other) =
-            (Token::add_to(&path, "wallet", false).unwrap(), Token::add_to(&path, "pager", true).unwrap());
+        let (one, other) = (
+            Token::add_to(&path, "wallet", false).unwrap(),
+            Token::add_to(&path, "pager", true).unwrap(),
+        );
         let text = read(&path).unwrap();
-        assert_eq!(text, format!("wallet {}\npager {} operator\n", one.hash(), other.hash()));
+        assert_eq!(
+            text,
+            format!("wallet {}\npager {} operator\n", one.hash(), other.hash())
+        );
         assert!(!text.contains(&one.to_string()) && format!("{one:?}") == "a token");
         assert_eq!(one.to_string().parse(), Ok(one));
         for name in ["", "two words", "pager"] {
@@ -163,10 +188,18 @@ mod tests {
     fn a_token_is_appended_in_any_encoding() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tokens");
-        for before in [&b"a 1"[..], b"\xef\xbb\xbfa 1\r\n", b"\xff\xfea\0 \x001\0", b"\xfe\xff\0a\0 \x001"] {
+        for before in [
+            &b"a 1"[..],
+            b"\xef\xbb\xbfa 1\r\n",
+            b"\xff\xfea\0 \x001\0",
+            b"\xfe\xff\0a\0 \x001",
+        ] {
             std::fs::write(&path, before).unwrap();
             let line = format!("b {}", Token::add_to(&path, "b", false).unwrap().hash());
-            assert_eq!(read(&path).unwrap().lines().collect::<Vec<_>>(), ["a 1", &line]);
+            assert_eq!(
+                read(&path).unwrap().lines().collect::<Vec<_>>(),
+                ["a 1", &line]
+            );
             assert!(std::fs::read(&path).unwrap().starts_with(before));
         }
     }

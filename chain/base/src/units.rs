@@ -27,7 +27,8 @@ fn write_size<S: Serializer>(bytes: &u32, serializer: S) -> Result<S::Ok, S::Err
 
 fn read_size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let bytes = human::size::deserialize(deserializer)?;
-    u32::try_from(bytes).map_err(|_| D::Error::custom(format!("{} is too large", human::show_bytes(bytes))))
+    u32::try_from(bytes)
+        .map_err(|_| D::Error::custom(format!("{} is too large", human::show_bytes(bytes))))
 }
 
 /// The archive rule as written in `chain.toml`: with `segment_age`, or with `segment_ms` from earlier
@@ -49,9 +50,11 @@ impl WrittenRule {
         match (&self.segment_age, self.segment_ms) {
             (Some(age), None) => human::parse_ms(age),
             (None, Some(ms)) => Ok(ms),
-            _ => Err("the archive section needs exactly one of `segment_age` (such as \"1h\") and \
+            _ => Err(
+                "the archive section needs exactly one of `segment_age` (such as \"1h\") and \
                      `segment_ms`"
-                .into()),
+                    .into(),
+            ),
         }
     }
 }

@@ -37,12 +37,26 @@ pub struct BadKeys;
 impl Account {
     /// Returns an unused account whose id is derived from `key`, with that key as its only signer.
     pub fn new(key: PublicKey) -> Self {
-        Self { id: AccountId::of(&key), keys: vec![key], threshold: 1, nonces: [0; MAX_LANES] }
+        Self {
+            id: AccountId::of(&key),
+            keys: vec![key],
+            threshold: 1,
+            nonces: [0; MAX_LANES],
+        }
     }
 
     /// Creates an account whose id is not derived from a key, such as the council's.
-    pub(crate) fn shared(id: AccountId, keys: Vec<PublicKey>, threshold: u8) -> Result<Self, BadKeys> {
-        let mut this = Self { id, keys: Vec::new(), threshold: 0, nonces: [0; MAX_LANES] };
+    pub(crate) fn shared(
+        id: AccountId,
+        keys: Vec<PublicKey>,
+        threshold: u8,
+    ) -> Result<Self, BadKeys> {
+        let mut this = Self {
+            id,
+            keys: Vec::new(),
+            threshold: 0,
+            nonces: [0; MAX_LANES],
+        };
         this.set_keys(keys, threshold)?;
         Ok(this)
     }
@@ -110,7 +124,12 @@ pub struct Holding {
 impl Holding {
     /// Returns a zero balance with no history.
     pub(crate) fn new(asset: AssetId) -> Self {
-        Self { asset, balance: 0, entries: 0, head: [0; 32] }
+        Self {
+            asset,
+            balance: 0,
+            entries: 0,
+            head: [0; 32],
+        }
     }
 
     /// Decodes `value` as a holding if `key` is a holding's key, whose second half is derived from the asset.

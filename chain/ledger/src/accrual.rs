@@ -57,7 +57,9 @@ impl Stream {
     pub(crate) fn advance(&mut self, now: Time) {
         let elapsed = now.0.min(self.until_ms).saturating_sub(self.from_ms);
         let share = u128::from(self.pending).saturating_mul(elapsed.into());
-        let released = share.checked_div(self.until_ms.saturating_sub(self.from_ms).into()).unwrap_or(0);
+        let released = share
+            .checked_div(self.until_ms.saturating_sub(self.from_ms).into())
+            .unwrap_or(0);
         if let Some(step) = (released << FRACTION).checked_div(self.earning.into()) {
             self.index = self.index.wrapping_add(step);
             self.pending = self.pending.saturating_sub(released as u64);
@@ -74,7 +76,11 @@ impl Stream {
         let share = share.unwrap_or_default();
         let units = u128::from(balance.saturating_add(share.deposited));
         let earned = units.saturating_mul(self.index.wrapping_sub(share.index));
-        Share { index: self.index, accrued: share.accrued.saturating_add(earned), ..share }
+        Share {
+            index: self.index,
+            accrued: share.accrued.saturating_add(earned),
+            ..share
+        }
     }
 
     /// Returns an account's share as of the stream's index.
@@ -103,25 +109,39 @@ pub(crate) fn before_move(
     (from, to): (Option<&AccountId>, Option<&AccountId>),
     (asset, units): (AssetId, u64),
 ) {
-    let stream = if protocol >= 3 { state.get(&STREAM, &()) } else { None };
-    let Some(mut stream) = stream.filter(|stream| stream.asset == asset) else { return };
+    let stream = if protocol >= 3 {
+        state.get(&STREAM, &())
+    } else {
+        None
+    };
+    let Some(mut stream) = stream.filter(|stream| stream.asset == asset) else {
+        return;
+    };
     stream.advance(now);
     let [from, to] = [from, to].map(|account| account.filter(|account| !stream.is_idle(account)));
     for account in from.into_iter().chain(to) {
         state.put(&SHARES, &account.prefix(), &stream.share(state, account));
     }
-    stream.earning =
-        stream.earning.saturating_sub(from.map_or(0, |_| units)).saturating_add(to.map_or(0, |_| units));
+    stream.earning = stream
+        .earning
+        .saturating_sub(from.map_or(0, |_| units))
+        .saturating_add(to.map_or(0, |_| units));
     state.put(&STREAM, &(), &stream);
 }
 
 /// Makes a module's account idle if `asset` earns income. What the account has accrued returns to the stream.
 pub(crate) fn exclude(state: &mut Overlay<'_>, now: Time, account: &AccountId, asset: AssetId) {
-    let stream = state.get(&STREAM, &()).filter(|stream| stream.asset == asset && !stream.is_idle(account));
+    let stream = state
+        .get(&STREAM, &())
+        .filter(|stream| stream.asset == asset && !stream.is_idle(account));
     let Some(mut stream) = stream else { return };
     stream.advance(now);
-    stream.pending = stream.pending.saturating_add(stream.share(state, account).take());
-    stream.earning = stream.earning.saturating_sub(money::holding(state, account, asset).balance);
+    stream.pending = stream
+        .pending
+        .saturating_add(stream.share(state, account).take());
+    stream.earning = stream
+        .earning
+        .saturating_sub(money::holding(state, account, asset).balance);
     stream.idle.push(account.prefix());
     state.remove(SHARES.key(&account.prefix()));
     state.put(&STREAM, &(), &stream);

@@ -39,17 +39,26 @@ fn show(prefix: Hrp, bytes: &[u8; 32]) -> String {
 fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
     let (trimmed, lower) = (text.trim(), text.trim().to_ascii_lowercase());
     if !lower.starts_with(ACCOUNT.as_str()) {
-        let bytes = HEXLOWER_PERMISSIVE.decode(lower.strip_prefix("0x").unwrap_or(&lower).as_bytes());
+        let bytes =
+            HEXLOWER_PERMISSIVE.decode(lower.strip_prefix("0x").unwrap_or(&lower).as_bytes());
         let bytes = bytes.ok().and_then(|bytes| bytes.try_into().ok());
-        return bytes.map(|bytes| (None, bytes)).ok_or_else(|| BadAddress::Malformed(text.into()));
+        return bytes
+            .map(|bytes| (None, bytes))
+            .ok_or_else(|| BadAddress::Malformed(text.into()));
     }
     let checked = CheckedHrpstring::new::<Bech32m>(trimmed).ok();
-    let found = checked
-        .and_then(|checked| Some((checked.hrp(), Vec::from_iter(checked.byte_iter()).try_into().ok()?)));
+    let found = checked.and_then(|checked| {
+        Some((
+            checked.hrp(),
+            Vec::from_iter(checked.byte_iter()).try_into().ok()?,
+        ))
+    });
     // Encoding again also rejects padding bits that are not zero.
-    let found =
-        found.filter(|(prefix, bytes)| [ACCOUNT, KEY].contains(prefix) && show(*prefix, bytes) == lower);
-    found.map(|(prefix, bytes)| (Some(prefix), bytes)).ok_or_else(|| BadAddress::Mistyped(text.into()))
+    let found = found
+        .filter(|(prefix, bytes)| [ACCOUNT, KEY].contains(prefix) && show(*prefix, bytes) == lower);
+    found
+        .map(|(prefix, bytes)| (Some(prefix), bytes))
+        .ok_or_else(|| BadAddress::Mistyped(text.into()))
 }
 
 impl AccountId {

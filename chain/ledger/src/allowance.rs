@@ -62,8 +62,13 @@ pub(crate) struct Allowance {
 impl Allowance {
     /// Returns `None` for an account that has never been given anything.
     pub(crate) fn of(state: &Overlay<'_>, account: &AccountId) -> Option<Self> {
-        let full = || Self { left: ALLOWANCE.of(state), ..Self::default() };
-        state.get(&ALLOWANCES, &account.prefix()).or_else(|| state.had_account(account).then(full))
+        let full = || Self {
+            left: ALLOWANCE.of(state),
+            ..Self::default()
+        };
+        state
+            .get(&ALLOWANCES, &account.prefix())
+            .or_else(|| state.had_account(account).then(full))
     }
 
     /// Returns the allowance after a transaction that costs `units`.
@@ -73,10 +78,19 @@ impl Allowance {
         match exemption {
             _ if units == 0 => Ok(self),
             Exemption::Always => Ok(self),
-            Exemption::Daily if self.left < units && units <= EXEMPT_UNITS && exempted < MAX_EXEMPTIONS => {
-                Ok(Self { day, exempted: exempted.saturating_add(1), ..self })
+            Exemption::Daily
+                if self.left < units && units <= EXEMPT_UNITS && exempted < MAX_EXEMPTIONS =>
+            {
+                Ok(Self {
+                    day,
+                    exempted: exempted.saturating_add(1),
+                    ..self
+                })
             }
-            _ => Ok(Self { left: self.left.checked_sub(units).ok_or(Fault::NoAllowance)?, ..self }),
+            _ => Ok(Self {
+                left: self.left.checked_sub(units).ok_or(Fault::NoAllowance)?,
+                ..self
+            }),
         }
     }
 
@@ -96,7 +110,11 @@ impl Allowance {
             let units = MAX_SHARE.min(self.left / 2);
             if Self::of(state, account).is_none() && (units > 0 || newcomers.contains(account)) {
                 self.left = self.left.saturating_sub(units);
-                Self { left: units, ..Self::default() }.save(state, account);
+                Self {
+                    left: units,
+                    ..Self::default()
+                }
+                .save(state, account);
             }
         }
     }
@@ -106,7 +124,11 @@ impl Allowance {
 pub(crate) fn raise(state: &mut Overlay<'_>, account: &AccountId, units: u64) -> u64 {
     let before = Allowance::of(state, account).unwrap_or_default();
     if before.left < units {
-        Allowance { left: units, ..before }.save(state, account);
+        Allowance {
+            left: units,
+            ..before
+        }
+        .save(state, account);
     }
     units.saturating_sub(before.left)
 }

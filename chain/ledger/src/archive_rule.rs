@@ -20,6 +20,11 @@ pub struct ArchiveRule {
 
 impl Default for ArchiveRule {
     fn default() -> Self {
-        Self { bytes: 64 << 20, blocks: 10_000, age_ms: 3_600_000, snapshot_blocks: 50_000 }
+        Self {
+            bytes: 64 << 20,
+            blocks: 10_000,
+            age_ms: 3_600_000,
+            snapshot_blocks: 50_000,
+        }
     }
 }

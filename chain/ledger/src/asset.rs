@@ -50,5 +50,7 @@ pub struct AssetTerms {
 pub fn is_symbol(text: &str) -> bool {
     (2..=12).contains(&text.len())
         && text.starts_with(|first: char| first.is_ascii_uppercase())
-        && text.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
 }

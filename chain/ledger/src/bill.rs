@@ -20,7 +20,12 @@ use crate::transaction::Unsigned;
 pub const FEE_TOO_LOW: u16 = 1;
 
 /// Whether the chain is restricted, and a transaction with this payer and fee may not grow it.
-pub(crate) fn lacks_permit(state: &Overlay<'_>, rules: &Rules, payer: &AccountId, fee: u64) -> bool {
+pub(crate) fn lacks_permit(
+    state: &Overlay<'_>,
+    rules: &Rules,
+    payer: &AccountId,
+    fee: u64,
+) -> bool {
     rules.is_restricted && fee == 0 && *payer != council() && state.get(&PERMITS, payer).is_none()
 }
 
@@ -60,17 +65,35 @@ impl<'a> Bill<'a> {
         price: Option<Price>,
     ) -> Self {
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-        let lacks_permit = price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.least));
-        let allowance =
-            if lacks_permit && rules.has_allowances() { Allowance::of(state, &payer) } else { None };
-        let work_fee =
-            if rules.protocol >= 4 && price.is_some() { rules.fees.of_plain_transfer() } else { 0 };
-        let price = price.unwrap_or(Price { rule: FeeRule::FREE, least: 0 });
-        let funds = if work_fee > 0 { money::holding(state, &payer, rules.fees.asset).balance } else { 0 };
-        let affordable =
-            funds.min(unsigned.max_fee).saturating_sub(price.least).checked_div(work_fee).unwrap_or(u64::MAX);
-        let proof_units =
-            allowance.map_or(0, |_| (runtime.proof_weight(&unsigned.body) / WEIGHT_PER_UNIT).into());
+        let lacks_permit =
+            price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.least));
+        let allowance = if lacks_permit && rules.has_allowances() {
+            Allowance::of(state, &payer)
+        } else {
+            None
+        };
+        let work_fee = if rules.protocol >= 4 && price.is_some() {
+            rules.fees.of_plain_transfer()
+        } else {
+            0
+        };
+        let price = price.unwrap_or(Price {
+            rule: FeeRule::FREE,
+            least: 0,
+        });
+        let funds = if work_fee > 0 {
+            money::holding(state, &payer, rules.fees.asset).balance
+        } else {
+            0
+        };
+        let affordable = funds
+            .min(unsigned.max_fee)
+            .saturating_sub(price.least)
+            .checked_div(work_fee)
+            .unwrap_or(u64::MAX);
+        let proof_units = allowance.map_or(0, |_| {
+            (runtime.proof_weight(&unsigned.body) / WEIGHT_PER_UNIT).into()
+        });
         Self {
             runtime,
             unsigned,
@@ -88,12 +111,17 @@ impl<'a> Bill<'a> {
 
     /// Whether a block skips the transaction. `is_new` is true for its sender's first one.
     pub(crate) fn is_barred(&self, is_new: bool) -> bool {
-        let may_begin = self.allowance.is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
+        let may_begin = self
+            .allowance
+            .is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
         // An allowance pays for a proof, but not for an asset or a record.
         let pays_proof = self.proof_units > 0
-            && self.allowance.is_some_and(|own| self.after(own, self.proof_units).is_ok());
+            && self
+                .allowance
+                .is_some_and(|own| self.after(own, self.proof_units).is_ok());
         self.lacks_permit
-            && (is_new && !may_begin || !pays_proof && self.runtime.needs_permit(&self.unsigned.body))
+            && (is_new && !may_begin
+                || !pays_proof && self.runtime.needs_permit(&self.unsigned.body))
     }
 
     fn after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
@@ -102,26 +130,39 @@ impl<'a> Bill<'a> {
         }
         // Otherwise an exempt action could add any number of senders.
         let is_own = self.payer == self.unsigned.sender;
-        let exemption =
-            if is_own { self.runtime.exemption(self.unsigned) } else { allowance::Exemption::Never };
+        let exemption = if is_own {
+            self.runtime.exemption(self.unsigned)
+        } else {
+            allowance::Exemption::Never
+        };
         allowance.after(units, exemption, self.now)
     }
 
     /// Returns the most work that the payer can pay for. Where only new state keys have a fee, work has no price, so the
     /// allowance limits it.
     pub(crate) fn max_work(&self) -> u64 {
-        let limited = self.allowance.filter(|own| self.after(*own, TRANSACTION_WORK / WORK_UNIT).is_err());
+        let limited = self
+            .allowance
+            .filter(|own| self.after(*own, TRANSACTION_WORK / WORK_UNIT).is_err());
         let units = limited.map_or(self.affordable, |own| {
-            own.left.max(self.after(own, allowance::EXEMPT_UNITS).map_or(0, |_| allowance::EXEMPT_UNITS))
+            own.left.max(
+                self.after(own, allowance::EXEMPT_UNITS)
+                    .map_or(0, |_| allowance::EXEMPT_UNITS),
+            )
         });
-        units.saturating_mul(WORK_UNIT).saturating_add(WORK_UNIT - 1).min(TRANSACTION_WORK)
+        units
+            .saturating_mul(WORK_UNIT)
+            .saturating_add(WORK_UNIT - 1)
+            .min(TRANSACTION_WORK)
     }
 
     /// Returns why the payer cannot pay for this much work.
     pub(crate) fn obstacle_to(&self, work: u64) -> Option<Skipped> {
         (work > self.max_work()).then(|| match self.allowance {
             Some(_) => Skipped::NotPermitted,
-            None => Skipped::CannotPay { fee: self.price.least.saturating_add(self.fee_for(work)) },
+            None => Skipped::CannotPay {
+                fee: self.price.least.saturating_add(self.fee_for(work)),
+            },
         })
     }
 
@@ -129,7 +170,12 @@ impl<'a> Bill<'a> {
         self.work_fee.saturating_mul(work / WORK_UNIT)
     }
 
-    fn use_allowance(&self, state: &mut Overlay<'_>, mut after: Allowance, appointed: &[AccountId]) {
+    fn use_allowance(
+        &self,
+        state: &mut Overlay<'_>,
+        mut after: Allowance,
+        appointed: &[AccountId],
+    ) {
         after.share(state, appointed);
         if Some(after) != self.allowance {
             after.save(state, &self.payer);
@@ -150,7 +196,11 @@ impl<'a> Bill<'a> {
         })?;
         let leaves = state.new_leaves();
         let work = ran.work / WORK_UNIT;
-        let fee = self.price.rule.fee(bytes, leaves).saturating_add(self.fee_for(ran.work));
+        let fee = self
+            .price
+            .rule
+            .fee(bytes, leaves)
+            .saturating_add(self.fee_for(ran.work));
         match self.allowance {
             _ if fee > self.unsigned.max_fee => return Err(FEE_TOO_LOW),
             _ if fee > 0 || !self.lacks_permit => {
@@ -160,7 +210,10 @@ impl<'a> Bill<'a> {
             }
             Some(before) => {
                 let after = self
-                    .after(before, leaves.saturating_add(work).saturating_add(self.proof_units))
+                    .after(
+                        before,
+                        leaves.saturating_add(work).saturating_add(self.proof_units),
+                    )
                     .map_err(|fault| fault as u16)?;
                 self.use_allowance(state, after, &ran.appointed);
             }
@@ -174,8 +227,15 @@ impl<'a> Bill<'a> {
     /// Charges the work of a failed transaction, and returns its fee.
     pub(crate) fn settle_failure(&self, state: &mut Overlay<'_>, work: u64) -> u64 {
         if let Some(before) = self.allowance {
-            let units = state.new_leaves().saturating_add(work / WORK_UNIT).saturating_add(self.proof_units);
-            self.use_allowance(state, self.after(before, units).unwrap_or(before.emptied()), &[]);
+            let units = state
+                .new_leaves()
+                .saturating_add(work / WORK_UNIT)
+                .saturating_add(self.proof_units);
+            self.use_allowance(
+                state,
+                self.after(before, units).unwrap_or(before.emptied()),
+                &[],
+            );
         }
         self.price.least.saturating_add(self.fee_for(work))
     }

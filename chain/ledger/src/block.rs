@@ -108,9 +108,14 @@ pub struct ReceiptRoots {
 impl ReceiptRoots {
     /// Computes the count and the roots from a block's receipts, which must be in execution order.
     pub fn of<'a>(receipts: impl Iterator<Item = &'a Receipt>) -> Self {
-        let (ids, hashes): (Vec<Digest>, Vec<Digest>) =
-            receipts.map(|receipt| (Digest(receipt.id.0), receipt.hash())).unzip();
-        Self { count: ids.len() as u32, transactions: root(&ids), receipts: root(&hashes) }
+        let (ids, hashes): (Vec<Digest>, Vec<Digest>) = receipts
+            .map(|receipt| (Digest(receipt.id.0), receipt.hash()))
+            .unzip();
+        Self {
+            count: ids.len() as u32,
+            transactions: root(&ids),
+            receipts: root(&hashes),
+        }
     }
 }
 

@@ -53,7 +53,11 @@ impl Checkpoint {
         let state = Overlay::new(state);
         let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
         history.push(&header.hash());
-        let Seats { keys: validators, next, .. } = Seats::of(&state);
+        let Seats {
+            keys: validators,
+            next,
+            ..
+        } = Seats::of(&state);
         let parameters = Parameters::of(&state);
         state.finish()?;
         Ok(Self {
@@ -72,6 +76,9 @@ impl Checkpoint {
 
     /// Returns the digest that validators sign.
     pub fn digest(&self) -> Digest {
-        Digest(blake3::derive_key("wmall 2026 checkpoint v1", &encode(self)))
+        Digest(blake3::derive_key(
+            "wmall 2026 checkpoint v1",
+            &encode(self),
+        ))
     }
 }

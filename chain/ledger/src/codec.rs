@@ -21,14 +21,17 @@ const LONG: usize = 128 << 10;
 pub struct Malformed(pub String);
 
 fn config<const LIMIT: usize>() -> Configuration<LittleEndian, Fixint, Limit<LIMIT>> {
-    bincode::config::standard().with_fixed_int_encoding().with_limit::<LIMIT>()
+    bincode::config::standard()
+        .with_fixed_int_encoding()
+        .with_limit::<LIMIT>()
 }
 
 /// Encodes a value in the canonical form.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
     // Cannot fail: the writer is a vector, and no type here returns an encoding error. Every decoder rejects
     // the empty fallback.
-    bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding()).unwrap_or_default()
+    bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding())
+        .unwrap_or_default()
 }
 
 /// Returns the encoded size of a value in bytes.
@@ -36,7 +39,9 @@ pub(crate) fn length<T: Encode>(value: &T) -> usize {
     let config = bincode::config::standard().with_fixed_int_encoding();
     let mut encoder = EncoderImpl::new(SizeWriter::default(), config);
     // Cannot fail, for the same reason as in `encode`.
-    value.encode(&mut encoder).map_or(0, |()| encoder.into_writer().bytes_written)
+    value
+        .encode(&mut encoder)
+        .map_or(0, |()| encoder.into_writer().bytes_written)
 }
 
 /// Decodes a value from the whole of `bytes`.
@@ -56,7 +61,9 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
 }
 
 /// Like `decode`, but the value may borrow from `bytes`.
-pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(bytes: &'a [u8]) -> Result<T, Malformed> {
+pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(
+    bytes: &'a [u8],
+) -> Result<T, Malformed> {
     reject_trailing_bytes(
         bytes,
         match bytes.len() < LONG {
@@ -66,7 +73,10 @@ pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(bytes: &'a [u8]) -> R
     )
 }
 
-fn reject_trailing_bytes<T>(bytes: &[u8], decoded: Result<(T, usize), DecodeError>) -> Result<T, Malformed> {
+fn reject_trailing_bytes<T>(
+    bytes: &[u8],
+    decoded: Result<(T, usize), DecodeError>,
+) -> Result<T, Malformed> {
     let (value, used) = decoded.map_err(|e| Malformed(wmall_rbft::describe_decode_error(e)))?;
     match bytes.len().checked_sub(used) {
         Some(0) => Ok(value),

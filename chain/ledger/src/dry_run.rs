@@ -26,8 +26,9 @@ pub fn dry_run(
 ) -> Result<(Receipt, Option<String>), StateError> {
     let mut state = Overlay::new(below);
     let id = TransactionId([0; 32]);
-    let serve =
-        |caller: u16, request: &Body, context: &mut Context<'_, '_>| runtime.serve(caller, request, context);
+    let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
+        runtime.serve(caller, request, context)
+    };
     let call = Call {
         module,
         protocol: Rules::of(&state)?.protocol,
@@ -42,5 +43,13 @@ pub fn dry_run(
     state.discard();
     state.finish()?;
     let code = ran.result.as_ref().err().copied().unwrap_or(0);
-    Ok((Receipt { id, code, fee: 0, events: ran.result.unwrap_or_default() }, ran.reason))
+    Ok((
+        Receipt {
+            id,
+            code,
+            fee: 0,
+            events: ran.result.unwrap_or_default(),
+        },
+        ran.reason,
+    ))
 }

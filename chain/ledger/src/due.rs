@@ -66,7 +66,11 @@ pub enum Priority {
 
 impl Priority {
     fn table(self) -> Table<Position, Due> {
-        if self == Self::System { SYSTEM } else { SCHEDULE }
+        if self == Self::System {
+            SYSTEM
+        } else {
+            SCHEDULE
+        }
     }
 }
 
@@ -101,8 +105,21 @@ struct Queue {
 }
 
 impl Due {
-    pub(crate) fn new(at: Time, chain: ChainId, sender: AccountId, by: TransactionId, body: Body) -> Self {
-        Self { at, number: 0, chain: chain.0.0, sender, by, body }
+    pub(crate) fn new(
+        at: Time,
+        chain: ChainId,
+        sender: AccountId,
+        by: TransactionId,
+        body: Body,
+    ) -> Self {
+        Self {
+            at,
+            number: 0,
+            chain: chain.0.0,
+            sender,
+            by,
+            body,
+        }
     }
 
     pub(crate) fn chain(&self) -> ChainId {
@@ -134,7 +151,10 @@ fn position(at: u64, number: u64) -> Position {
 /// Returns the position of a named action. Its top bit keeps the name apart from serial numbers.
 pub(crate) fn named(module: u16, at: Time, name: &impl Encode) -> Position {
     let hash = keys::hash_entry(&encode(&(module, name)));
-    position(at.0, hash.first_chunk().copied().map_or(0, u64::from_le_bytes) | 1 << 63)
+    position(
+        at.0,
+        hash.first_chunk().copied().map_or(0, u64::from_le_bytes) | 1 << 63,
+    )
 }
 
 impl Cursor {
@@ -145,13 +165,24 @@ impl Cursor {
     /// Returns the next action, with its position if it is in the table.
     fn peek(&self, state: &Overlay<'_>) -> Option<(Option<Position>, Due)> {
         let is_user = self.priority == Priority::User;
-        let of_heap = is_user.then(|| state.read::<Due>(&keys::due(0))).flatten().map(|due| (None, due));
+        let of_heap = is_user
+            .then(|| state.read::<Due>(&keys::due(0)))
+            .flatten()
+            .map(|due| (None, due));
         if protocol::version(state) < if is_user { 2 } else { 4 } {
             return of_heap;
         }
-        let of_table =
-            state.scan(&self.priority.table(), self.from..=position(u64::MAX, u64::MAX).0, 1).pop();
-        of_heap.into_iter().chain(of_table.map(|(at, due)| (Some(at), due))).min_by_key(|(_, due)| due.at)
+        let of_table = state
+            .scan(
+                &self.priority.table(),
+                self.from..=position(u64::MAX, u64::MAX).0,
+                1,
+            )
+            .pop();
+        of_heap
+            .into_iter()
+            .chain(of_table.map(|(at, due)| (Some(at), due)))
+            .min_by_key(|(_, due)| due.at)
     }
 
     /// Removes and returns the next action if it is due at `now`.
@@ -168,7 +199,9 @@ impl Cursor {
 
     /// Moves back if the action that has just run scheduled an earlier one. Call this before its changes are kept.
     pub(crate) fn rewind(&mut self, state: &Overlay<'_>) {
-        self.from = state.first_written(&self.priority.table()).map_or(self.from, |at| at.0.min(self.from));
+        self.from = state
+            .first_written(&self.priority.table())
+            .map_or(self.from, |at| at.0.min(self.from));
     }
 }
 
@@ -188,7 +221,10 @@ pub(crate) fn insert(
     mut due: Due,
 ) -> Position {
     let place = place.unwrap_or_else(|| {
-        due.number = state.get(&LAST_SCHEDULED, &()).unwrap_or(0).saturating_add(1);
+        due.number = state
+            .get(&LAST_SCHEDULED, &())
+            .unwrap_or(0)
+            .saturating_add(1);
         state.put(&LAST_SCHEDULED, &(), &due.number);
         position(due.at.0, due.number)
     });
@@ -203,7 +239,9 @@ pub(crate) fn cancel(
     module: u16,
     at: Position,
 ) -> Option<Vec<u8>> {
-    let due = state.get(&priority.table(), &at).filter(|due| due.body.module == module)?;
+    let due = state
+        .get(&priority.table(), &at)
+        .filter(|due| due.body.module == module)?;
     state.remove(priority.table().key(&at));
     Some(due.body.payload)
 }
@@ -216,18 +254,32 @@ pub(crate) fn push(
     body: Body,
 ) {
     let Queue { length, next } = Queue::of(state);
-    let due = Due { at, number: next, chain: chain.0.0, sender, by, body };
+    let due = Due {
+        at,
+        number: next,
+        chain: chain.0.0,
+        sender,
+        by,
+        body,
+    };
     let mut place = length;
     while place > 0 {
         let above = place.saturating_sub(1) / 2;
-        let Some(other) = state.read::<Due>(&keys::due(above)).filter(|o| o.order(&due).is_gt()) else {
+        let Some(other) = state
+            .read::<Due>(&keys::due(above))
+            .filter(|o| o.order(&due).is_gt())
+        else {
             break;
         };
         state.write(keys::due(place), &other);
         place = above;
     }
     state.write(keys::due(place), &due);
-    Queue { length: length.saturating_add(1), next: next.saturating_add(1) }.keep(state);
+    Queue {
+        length: length.saturating_add(1),
+        next: next.saturating_add(1),
+    }
+    .keep(state);
 }
 
 fn remove_root(state: &mut Overlay<'_>) {
@@ -246,7 +298,9 @@ fn sift_down(state: &mut Overlay<'_>, due: Due, length: u64) {
     let mut place = 0u64;
     loop {
         let left = place.saturating_mul(2).saturating_add(1);
-        let below = [left, left.saturating_add(1)].into_iter().filter(|below| *below < length);
+        let below = [left, left.saturating_add(1)]
+            .into_iter()
+            .filter(|below| *below < length);
         let below = below.filter_map(|at| Some((at, state.read::<Due>(&keys::due(at))?)));
         match below.min_by(|(_, one), (_, other)| one.order(other)) {
             Some((at, other)) if other.order(&due).is_lt() => {

@@ -55,7 +55,13 @@ pub enum LedgerEvent {
     },
     /// The first event in the receipt of a scheduled action. The transaction `by` scheduled it for `at_ms`, and
     /// it was the `index`th to run in the block at `height`.
-    Scheduled { by: TransactionId, module: u16, at_ms: u64, height: u64, index: u32 },
+    Scheduled {
+        by: TransactionId,
+        module: u16,
+        at_ms: u64,
+        height: u64,
+        index: u32,
+    },
 }
 
 /// What happened to a hold.
@@ -79,7 +85,11 @@ impl LedgerEvent {
     }
 
     pub(crate) fn event(&self) -> Event {
-        Event { module: 0, topic: String::new(), data: encode(self) }
+        Event {
+            module: 0,
+            topic: String::new(),
+            data: encode(self),
+        }
     }
 
     /// Returns the asset that the event concerns, if any.

@@ -70,7 +70,11 @@ pub struct Executed {
 ///
 /// Returns [`StateError`] if the state cannot be read or holds a corrupt value, or if the protocol version in
 /// force is newer than this release. A transaction that fails or is skipped is not an error; see [`Executed::outcomes`].
-pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Result<Executed, StateError> {
+pub fn execute(
+    runtime: &dyn Runtime,
+    below: &dyn State,
+    block: &Block,
+) -> Result<Executed, StateError> {
     execute_with(runtime, below, block, &|all| runtime.verify_proofs(all))
 }
 
@@ -95,7 +99,15 @@ pub fn execute_with(
     state.keep();
     let rules = Rules::of(&state)?;
     let proofs = Proofs::verified((runtime, rules.protocol), &block.transactions, verify);
-    let mut execution = Execution { runtime, block, rules, work: 0, proofs, reason: None, details: None };
+    let mut execution = Execution {
+        runtime,
+        block,
+        rules,
+        work: 0,
+        proofs,
+        reason: None,
+        details: None,
+    };
     let scheduled = execution.run_due(&mut state);
     let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
     for transaction in &block.transactions {
@@ -113,7 +125,13 @@ pub fn execute_with(
     // Fees come out of balances, so they cannot exceed the supply or overflow the fee account.
     if rules.protocol < 2
         && fees > 0
-        && money::give(&mut state, (&fee_pot(), &fee_pot()), (rules.fees.asset, fees), None).is_ok()
+        && money::give(
+            &mut state,
+            (&fee_pot(), &fee_pot()),
+            (rules.fees.asset, fees),
+            None,
+        )
+        .is_ok()
     {
         state.keep();
     }
@@ -128,7 +146,11 @@ pub fn execute_with(
         Outcome::Done(receipt) => Some(receipt),
         Outcome::Skipped(..) => None,
     });
-    let ReceiptRoots { count, transactions, receipts } = ReceiptRoots::of(receipts);
+    let ReceiptRoots {
+        count,
+        transactions,
+        receipts,
+    } = ReceiptRoots::of(receipts);
     let header = Header {
         sequence: block.sequence,
         epoch: block.epoch,
@@ -140,7 +162,13 @@ pub fn execute_with(
         receipts,
         writes: hash_writes(&writes),
     };
-    Ok(Executed { header, outcomes, writes, change, wake_at })
+    Ok(Executed {
+        header,
+        outcomes,
+        writes,
+        change,
+        wake_at,
+    })
 }
 
 /// The execution of one block.
@@ -172,9 +200,17 @@ impl Execution<'_> {
         let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
             runtime.serve(caller, request, context)
         };
-        let mut ran =
-            Call { module, protocol, authority, parameters, serve: Some(&serve), block, origin, max_work }
-                .run(state, run);
+        let mut ran = Call {
+            module,
+            protocol,
+            authority,
+            parameters,
+            serve: Some(&serve),
+            block,
+            origin,
+            max_work,
+        }
+        .run(state, run);
         self.work = self.work.saturating_add(ran.work);
         self.reason = ran.reason.take();
         self.details = ran.details.take();
@@ -218,7 +254,8 @@ impl Execution<'_> {
         if !(now.0..=now.plus(MAX_VALID_MS).0).contains(&unsigned.valid_until_ms) {
             return Err(Skipped::Expired);
         }
-        let mut sender = signed_for(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
+        let mut sender =
+            signed_for(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
         if payer != unsigned.sender {
             signed_for(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
@@ -239,8 +276,14 @@ impl Execution<'_> {
         if self.work >= BLOCK_WORK && free_act.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);
         }
-        let (rules, rule) =
-            (self.rules, if free_act.is_some() { FeeRule::FREE } else { self.rules.fees.with_proof(weight) });
+        let (rules, rule) = (
+            self.rules,
+            if free_act.is_some() {
+                FeeRule::FREE
+            } else {
+                self.rules.fees.with_proof(weight)
+            },
+        );
 
         // The nonce and the free-transaction count are consumed whether or not the body succeeds.
         let use_up = |state: &mut Overlay<'_>| {
@@ -269,9 +312,19 @@ impl Execution<'_> {
         let origin = (ChainId(Digest(unsigned.chain)), unsigned.sender, id);
         let is_proven = weight == 0 || self.proofs.admit(runtime, (unsigned, &id), weight);
         let authority = Authority::Transaction(transaction);
-        let ran = self.call(state, (unsigned.body.module, authority), origin, bill.max_work(), |context| {
-            if is_proven { runtime.run(transaction, context) } else { Err(Fault::BadProof as u16) }
-        });
+        let ran = self.call(
+            state,
+            (unsigned.body.module, authority),
+            origin,
+            bill.max_work(),
+            |context| {
+                if is_proven {
+                    runtime.run(transaction, context)
+                } else {
+                    Err(Fault::BadProof as u16)
+                }
+            },
+        );
         let work = ran.work;
         if ran.result == Err(Fault::OutOfWork as u16) {
             self.reason = None;
@@ -281,7 +334,12 @@ impl Execution<'_> {
                 Ok(paid) => {
                     events.extend(paid);
                     state.keep();
-                    return Ok(Receipt { id, code: 0, fee, events });
+                    return Ok(Receipt {
+                        id,
+                        code: 0,
+                        fee,
+                        events,
+                    });
                 }
                 Err(_) => FEE_TOO_LOW,
             },
@@ -292,16 +350,28 @@ impl Execution<'_> {
         state.discard();
         use_up(state);
         let fee = bill.settle_failure(state, work);
-        let events = self.pay(state, (payer, &id), fee).into_iter().flatten().collect();
+        let events = self
+            .pay(state, (payer, &id), fee)
+            .into_iter()
+            .flatten()
+            .collect();
         state.keep();
-        Ok(Receipt { id, code, fee, events })
+        Ok(Receipt {
+            id,
+            code,
+            fee,
+            events,
+        })
     }
 }
 
 /// Whether the sender or the fee payer is suspended. A suspended seat can still send its free system transactions.
 fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
     rules.protocol >= 4
-        && [unsigned.sender].iter().chain(&unsigned.fee_payer).any(|id| protocol::is_suspended(state, id))
+        && [unsigned.sender]
+            .iter()
+            .chain(&unsigned.fee_payer)
+            .any(|id| protocol::is_suspended(state, id))
 }
 
 /// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it
@@ -321,14 +391,25 @@ pub fn would_skip(
 ) -> Result<Option<Skipped>, StateError> {
     let (state, unsigned) = (Overlay::new(below), &transaction.unsigned);
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-    let signed = [unsigned.sender, payer].iter().all(|id| signed_for(&state, transaction, id).is_some());
+    let signed = [unsigned.sender, payer]
+        .iter()
+        .all(|id| signed_for(&state, transaction, id).is_some());
     let rules = Rules::of(&state)?;
-    let rule = rules.fees.with_proof(weight_of((runtime, rules.protocol), &unsigned.body));
+    let rule = rules
+        .fees
+        .with_proof(weight_of((runtime, rules.protocol), &unsigned.body));
     // An account's first transaction adds its leaf to the state, whatever the body does.
-    let is_new = unsigned.nonce == 0 && state.read::<Account>(&keys::account(&unsigned.sender)).is_none();
+    let is_new = unsigned.nonce == 0
+        && state
+            .read::<Account>(&keys::account(&unsigned.sender))
+            .is_none();
     let fee = rule.fee(length(transaction), is_new.into());
     let is_free = || free_act((runtime, rules.protocol), &state, unsigned, now).is_some();
-    let has = || state.read::<Holding>(&keys::holding(&payer, rule.asset)).map_or(0, |held| held.balance);
+    let has = || {
+        state
+            .read::<Holding>(&keys::holding(&payer, rule.asset))
+            .map_or(0, |held| held.balance)
+    };
     let found = if !signed {
         Some(Skipped::NotAllowed)
     } else if is_suspended(&state, &rules, unsigned) && !is_free() {
@@ -336,13 +417,28 @@ pub fn would_skip(
     } else if fee > 0 && !is_free() && (fee > unsigned.max_fee || fee > has()) {
         Some(Skipped::CannotPay { fee })
     } else if (is_new || runtime.needs_permit(&unsigned.body))
-        && Bill::new(runtime, &state, rules, unsigned, now, Some(Price { rule, least: fee }))
-            .is_barred(is_new)
+        && Bill::new(
+            runtime,
+            &state,
+            rules,
+            unsigned,
+            now,
+            Some(Price { rule, least: fee }),
+        )
+        .is_barred(is_new)
         && !is_free()
     {
         Some(Skipped::NotPermitted)
     } else if let work @ 1.. = runtime.declared_work(&unsigned.body) {
-        Bill::new(runtime, &state, rules, unsigned, now, Some(Price { rule, least: fee })).obstacle_to(work)
+        Bill::new(
+            runtime,
+            &state,
+            rules,
+            unsigned,
+            now,
+            Some(Price { rule, least: fee }),
+        )
+        .obstacle_to(work)
     } else {
         None
     };
@@ -392,8 +488,8 @@ pub fn simulate(
 ) -> Result<Simulated, StateError> {
     let (mut state, mut transaction) = (Overlay::new(below), transaction.clone());
     let unsigned = &transaction.unsigned;
-    let nonce =
-        signed_for(&state, &transaction, &unsigned.sender).and_then(|known| known.nonce(unsigned.lane));
+    let nonce = signed_for(&state, &transaction, &unsigned.sender)
+        .and_then(|known| known.nonce(unsigned.lane));
     transaction.unsigned = Unsigned {
         nonce: nonce.unwrap_or(0),
         valid_until_ms: time.0,
@@ -402,7 +498,14 @@ pub fn simulate(
     };
     let (none, transactions) = (Digest([0; 32]), Vec::new());
     let epoch = Seats::of(&state).epoch;
-    let block = Block { sequence, epoch, time, parent: none, proposal: none, transactions };
+    let block = Block {
+        sequence,
+        epoch,
+        time,
+        parent: none,
+        proposal: none,
+        transactions,
+    };
     let mut execution = Execution {
         runtime,
         block: &block,
@@ -413,7 +516,11 @@ pub fn simulate(
         details: None,
     };
     let outcome = execution.run(&mut state, &transaction, transaction.unsigned.id());
-    state.finish().map(|_| Simulated { outcome, reason: execution.reason, details: execution.details })
+    state.finish().map(|_| Simulated {
+        outcome,
+        reason: execution.reason,
+        details: execution.details,
+    })
 }
 
 /// Activates the validators, parameters and protocol version of `epoch`, unless the state is already in that epoch.
@@ -443,6 +550,8 @@ fn free_act(
     };
     let today = now.0 / DAY_MS;
     let before: Option<(u64, u32)> = state.read(&key);
-    let before = before.filter(|(day, _)| *day == today).map_or(0, |(_, count)| count);
+    let before = before
+        .filter(|(day, _)| *day == today)
+        .map_or(0, |(_, count)| count);
     (before < allowance).then(|| (key, (today, before.saturating_add(1))))
 }

@@ -54,7 +54,10 @@ impl Fault {
             Self::Forbidden => ("forbidden", "check that every account that pays has signed"),
             Self::ReservedAccount => ("reserved_account", "check the recipient's address"),
             Self::Frozen => ("frozen", "ask the asset's issuer to lift the freeze"),
-            Self::AboveCap => ("above_cap", "issue less; `wmall asset show` shows the supply and the cap"),
+            Self::AboveCap => (
+                "above_cap",
+                "issue less; `wmall asset show` shows the supply and the cap",
+            ),
             Self::NotPermitted => (
                 "not_permitted",
                 "ask a merchant for `wmall chain allowance grant`, or the council for a permit; the staff of a suspended member has none",
@@ -62,12 +65,18 @@ impl Fault {
             Self::UnknownHold => ("unknown_hold", "check the hold's number"),
             Self::BadSymbol => ("bad_symbol", "choose another symbol"),
             Self::SymbolTaken => ("symbol_taken", "choose another symbol"),
-            Self::BadProof => ("bad_proof", "create the transaction again, and do not change it afterwards"),
+            Self::BadProof => (
+                "bad_proof",
+                "create the transaction again, and do not change it afterwards",
+            ),
             Self::NoAllowance => (
                 "no_allowance",
                 "ask a merchant for `wmall chain allowance grant`; redeeming and cashing out still work",
             ),
-            Self::Suspended => ("suspended", "ask the council to resume the member, or to replace its key"),
+            Self::Suspended => (
+                "suspended",
+                "ask the council to resume the member, or to replace its key",
+            ),
         }
     }
 

@@ -25,14 +25,22 @@ pub struct FeeRule {
 
 impl FeeRule {
     /// The schedule under which all transactions are free.
-    pub const FREE: Self = Self { asset: AssetId(0), base: 0, per_byte: 0, per_leaf: 0 };
+    pub const FREE: Self = Self {
+        asset: AssetId(0),
+        base: 0,
+        per_byte: 0,
+        per_leaf: 0,
+    };
 
     /// Returns the schedule for a transaction whose proof has this [weight](crate::Runtime::proof_weight). Each unit
     /// costs as much as a plain transfer of 256 bytes.
     #[must_use]
     pub fn with_proof(self, weight: u32) -> Self {
         Self {
-            base: self.of_plain_transfer().saturating_mul(weight.into()).saturating_add(self.base),
+            base: self
+                .of_plain_transfer()
+                .saturating_mul(weight.into())
+                .saturating_add(self.base),
             ..self
         }
     }

@@ -101,7 +101,11 @@ impl Encode for Genesis {
         if self.version >= 2 {
             self.predecessor.encode(to)?;
         }
-        if self.version >= 3 { self.archive.encode(to) } else { Ok(()) }
+        if self.version >= 3 {
+            self.archive.encode(to)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -115,8 +119,16 @@ impl<C> Decode<C> for Genesis {
             validators: Decode::decode(from)?,
             council: Decode::decode(from)?,
             assets: Decode::decode(from)?,
-            predecessor: if version >= 2 { Decode::decode(from)? } else { None },
-            archive: if version >= 3 { Decode::decode(from)? } else { None },
+            predecessor: if version >= 2 {
+                Decode::decode(from)?
+            } else {
+                None
+            },
+            archive: if version >= 3 {
+                Decode::decode(from)?
+            } else {
+                None
+            },
         })
     }
 }
@@ -165,7 +177,10 @@ impl Genesis {
     /// Returns the chain id, the hash of the genesis. Votes and transactions are valid only on the chain
     /// whose id they sign.
     pub fn id(&self) -> ChainId {
-        ChainId(Digest(blake3::derive_key("wmall 2026 genesis v1", &encode(self))))
+        ChainId(Digest(blake3::derive_key(
+            "wmall 2026 genesis v1",
+            &encode(self),
+        )))
     }
 
     /// Returns the format version required for a genesis with or without a predecessor and an archive.
@@ -194,7 +209,10 @@ impl Genesis {
     /// Returns [`BadGenesis`] if the version, validators, council, assets or parameters are invalid.
     pub fn state(&self) -> Result<BTreeMap<Key, Vec<u8>>, BadGenesis> {
         let writes = self.writes(&BTreeMap::new())?;
-        Ok(writes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+        Ok(writes
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect())
     }
 
     /// Validates the genesis on its own. With a predecessor, it does not check that the fee asset exists,
@@ -205,7 +223,9 @@ impl Genesis {
     /// Returns [`BadGenesis`] if the version, validators, council, assets or parameters are invalid.
     pub fn check(&self) -> Result<(), BadGenesis> {
         match self.writes(&BTreeMap::new()) {
-            Err(BadGenesis::Parameters(BadParameters::Fees(_))) if self.predecessor.is_some() => Ok(()),
+            Err(BadGenesis::Parameters(BadParameters::Fees(_))) if self.predecessor.is_some() => {
+                Ok(())
+            }
             checked => checked.map(|_| ()),
         }
     }
@@ -231,13 +251,19 @@ impl Genesis {
         before: &'a dyn State,
     ) -> Result<Overlay<'a>, BadGenesis> {
         let is_known = match self.protocol() {
-            1 => self.version == Self::version_of(self.predecessor.is_some(), self.archive.is_some()),
+            1 => {
+                self.version == Self::version_of(self.predecessor.is_some(), self.archive.is_some())
+            }
             protocol => protocol <= NEWEST_PROTOCOL,
         };
         if !is_known {
             return Err(BadGenesis::Version(self.version));
         }
-        let validators: Vec<PublicKey> = self.validators.iter().map(|validator| validator.key).collect();
+        let validators: Vec<PublicKey> = self
+            .validators
+            .iter()
+            .map(|validator| validator.key)
+            .collect();
         ValidatorSet::new(Epoch(0), validators.clone())?;
         let mut state = Overlay::new(before);
         let inherited = protocol::version(&state);
@@ -262,7 +288,15 @@ impl Genesis {
             .for_each(|epoch| state.remove(keys::former_seats(Epoch(epoch))));
         state.remove(keys::history());
         state.remove(keys::next_parameters());
-        state.write(keys::seats(), &Seats { epoch: Epoch(0), keys: validators, next: None, rejoined: None });
+        state.write(
+            keys::seats(),
+            &Seats {
+                epoch: Epoch(0),
+                keys: validators,
+                next: None,
+                rejoined: None,
+            },
+        );
         for FirstValidator { key, address } in &self.validators {
             if !is_address(address) {
                 return Err(BadGenesis::Address(address.clone()));
@@ -270,7 +304,10 @@ impl Genesis {
             state.write(keys::address(key), address);
         }
         let Council { keys, threshold } = self.council.clone();
-        state.write(keys::account(&council()), &Account::shared(council(), keys, threshold)?);
+        state.write(
+            keys::account(&council()),
+            &Account::shared(council(), keys, threshold)?,
+        );
         self.make_assets(&mut state)?;
         self.parameters.check(&state)?;
         state.write(keys::parameters(), &self.parameters);
@@ -291,13 +328,28 @@ impl Genesis {
             for (account, units) in &first.balances {
                 let is_reserved = self.protocol() > 1 && keys::is_reserved(account);
                 let is_invalid = is_reserved || money::holding(state, account, id).entries > 0;
-                supply =
-                    supply.checked_add(*units).filter(|_| !is_invalid).ok_or(BadGenesis::Balances(id))?;
+                supply = supply
+                    .checked_add(*units)
+                    .filter(|_| !is_invalid)
+                    .ok_or(BadGenesis::Balances(id))?;
                 let given = money::give(state, (account, account), (id, *units), None);
                 given.map_err(|_| BadGenesis::Balances(id))?;
             }
-            let FirstAsset { name, decimals, issuer, .. } = first.clone();
-            state.write(keys::asset(id), &Asset { name, decimals, issuer, supply });
+            let FirstAsset {
+                name,
+                decimals,
+                issuer,
+                ..
+            } = first.clone();
+            state.write(
+                keys::asset(id),
+                &Asset {
+                    name,
+                    decimals,
+                    issuer,
+                    supply,
+                },
+            );
         }
         Ok(())
     }

@@ -63,7 +63,9 @@ impl Frontier {
         peak: impl Fn((u8, u64)) -> Result<Digest, E>,
     ) -> Result<Self, E> {
         let levels = (0..64u8).rev().filter(|level| count >> level & 1 == 1);
-        let peaks = levels.map(|level| peak((level, count >> level & !1))).collect::<Result<_, _>>()?;
+        let peaks = levels
+            .map(|level| peak((level, count >> level & !1)))
+            .collect::<Result<_, _>>()?;
         Ok(Self { count, peaks })
     }
 
@@ -99,7 +101,9 @@ impl Frontier {
     /// Returns the root of the tree.
     pub fn root(&self) -> Digest {
         let mut peaks = self.peaks.iter().rev();
-        let Some(last) = peaks.next() else { return empty() };
+        let Some(last) = peaks.next() else {
+            return empty();
+        };
         peaks.fold(*last, |right, left| inner(left, &right))
     }
 }
@@ -125,7 +129,12 @@ pub fn prove_inclusion(hashes: &[Digest], index: usize) -> Option<Vec<Digest>> {
 
 /// Verifies that `hash` is entry `index` of the tree of `count` entries with this root (RFC 9162, section
 /// 2.1.3.2).
-pub fn verify_inclusion(root: &Digest, (index, count): (u64, u64), hash: &Digest, path: &[Digest]) -> bool {
+pub fn verify_inclusion(
+    root: &Digest,
+    (index, count): (u64, u64),
+    hash: &Digest,
+    path: &[Digest],
+) -> bool {
     if index >= count {
         return false;
     }
@@ -150,14 +159,20 @@ pub fn verify_inclusion(root: &Digest, (index, count): (u64, u64), hash: &Digest
 /// Returns a consistency proof that the tree over all `hashes` extends the tree over the first `count` (RFC
 /// 9162, section 2.1.4.1). Returns `None` if `count` is 0 or exceeds the number of hashes.
 pub fn prove_consistency(hashes: &[Digest], count: usize) -> Option<Vec<Digest>> {
-    (1..=hashes.len()).contains(&count).then(|| subproof(hashes, count, true))
+    (1..=hashes.len())
+        .contains(&count)
+        .then(|| subproof(hashes, count, true))
 }
 
 /// SUBPROOF of RFC 9162. `is_known` is true if the first `count` hashes are the whole older list, whose root
 /// the verifier already has.
 fn subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
     if count == hashes.len() {
-        return if is_known { Vec::new() } else { vec![root(hashes)] };
+        return if is_known {
+            Vec::new()
+        } else {
+            vec![root(hashes)]
+        };
     }
     let at = split(hashes.len()).min(hashes.len());
     let (left, right) = hashes.split_at(at);
@@ -186,8 +201,14 @@ pub fn verify_consistency(
     let shift = at.trailing_ones();
     (at, last) = (at >> shift, last >> shift);
     // If `first` is a power of two, the older tree is a complete subtree, and its root starts the path.
-    let mut path = first.is_power_of_two().then_some(first_root).into_iter().chain(path);
-    let Some(start) = path.next() else { return false };
+    let mut path = first
+        .is_power_of_two()
+        .then_some(first_root)
+        .into_iter()
+        .chain(path);
+    let Some(start) = path.next() else {
+        return false;
+    };
     let (mut old, mut new) = (*start, *start);
     for beside in path {
         if last == 0 {
@@ -218,14 +239,27 @@ mod tests {
         for (i, hash) in hashes.iter().enumerate() {
             frontier.push(hash);
             let so_far = &hashes[..=i];
-            assert_eq!((frontier.count(), frontier.root()), (i as u64 + 1, root(so_far)));
+            assert_eq!(
+                (frontier.count(), frontier.root()),
+                (i as u64 + 1, root(so_far))
+            );
             for (index, hash) in so_far.iter().enumerate() {
                 let path = prove_inclusion(so_far, index).unwrap();
                 let place = (index as u64, so_far.len() as u64);
-                assert!(verify_inclusion(&frontier.root(), place, hash, &path), "{place:?}");
-                assert!(!verify_inclusion(&frontier.root(), place, &Digest([99; 32]), &path));
+                assert!(
+                    verify_inclusion(&frontier.root(), place, hash, &path),
+                    "{place:?}"
+                );
+                assert!(!verify_inclusion(
+                    &frontier.root(),
+                    place,
+                    &Digest([99; 32]),
+                    &path
+                ));
                 let elsewhere = ((index as u64 + 1) % place.1, place.1);
-                assert!(place.1 == 1 || !verify_inclusion(&frontier.root(), elsewhere, hash, &path));
+                assert!(
+                    place.1 == 1 || !verify_inclusion(&frontier.root(), elsewhere, hash, &path)
+                );
             }
             assert_eq!(prove_inclusion(so_far, i + 1), None);
         }
@@ -251,7 +285,13 @@ mod tests {
                 assert!(!check(&old, &new, &longer));
                 assert!(path.is_empty() || !check(&old, &new, &path[1..]));
             }
-            assert_eq!((prove_consistency(all, 0), prove_consistency(all, second + 1)), (None, None));
+            assert_eq!(
+                (
+                    prove_consistency(all, 0),
+                    prove_consistency(all, second + 1)
+                ),
+                (None, None)
+            );
         }
     }
 }

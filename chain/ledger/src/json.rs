@@ -66,7 +66,9 @@ mod functions {
         }
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
-            Option::<Written>::deserialize(from)?.map(Written::number).transpose()
+            Option::<Written>::deserialize(from)?
+                .map(Written::number)
+                .transpose()
         }
     }
 
@@ -75,9 +77,15 @@ mod functions {
             to.serialize_str(&HEXLOWER.encode(bytes))
         }
 
-        pub fn deserialize<'de, D: Deserializer<'de>, const N: usize>(from: D) -> Result<[u8; N], D::Error> {
-            let bytes = HEXLOWER.decode(String::deserialize(from)?.as_bytes()).map_err(D::Error::custom)?;
-            bytes.try_into().map_err(|_| D::Error::custom(format!("expected {N} bytes")))
+        pub fn deserialize<'de, D: Deserializer<'de>, const N: usize>(
+            from: D,
+        ) -> Result<[u8; N], D::Error> {
+            let bytes = HEXLOWER
+                .decode(String::deserialize(from)?.as_bytes())
+                .map_err(D::Error::custom)?;
+            bytes
+                .try_into()
+                .map_err(|_| D::Error::custom(format!("expected {N} bytes")))
         }
     }
 
@@ -89,7 +97,10 @@ mod functions {
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<[u8; 32]>, D::Error> {
             #[derive(Deserialize)]
             struct Item(#[serde(with = "Hexadecimal")] [u8; 32]);
-            Ok(Vec::<Item>::deserialize(from)?.into_iter().map(|item| item.0).collect())
+            Ok(Vec::<Item>::deserialize(from)?
+                .into_iter()
+                .map(|item| item.0)
+                .collect())
         }
     }
 
@@ -99,13 +110,21 @@ mod functions {
         }
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-            BASE64.decode(String::deserialize(from)?.as_bytes()).map_err(D::Error::custom)
+            BASE64
+                .decode(String::deserialize(from)?.as_bytes())
+                .map_err(D::Error::custom)
         }
     }
 
     impl DecimalPairs {
-        pub fn serialize<S: Serializer>(all: &[(impl Serialize, u64)], to: S) -> Result<S::Ok, S::Error> {
-            to.collect_seq(all.iter().map(|(first, number)| (first, number.to_string())))
+        pub fn serialize<S: Serializer>(
+            all: &[(impl Serialize, u64)],
+            to: S,
+        ) -> Result<S::Ok, S::Error> {
+            to.collect_seq(
+                all.iter()
+                    .map(|(first, number)| (first, number.to_string())),
+            )
         }
     }
 }

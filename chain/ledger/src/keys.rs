@@ -20,14 +20,18 @@ enum Entry {
 fn join(table: &[u8], entry: &[u8]) -> Key {
     let mut key = [0; 32];
     let halves = table.iter().take(16).chain(entry.iter().take(16));
-    key.iter_mut().zip(halves).for_each(|(to, from)| *to = *from);
+    key.iter_mut()
+        .zip(halves)
+        .for_each(|(to, from)| *to = *from);
     key
 }
 
 fn of_account(account: &AccountId, entry: Entry) -> Key {
     let entry = match entry {
         Entry::Account => [0; 32],
-        Entry::Holding(asset) => blake3::derive_key("wmall 2026 holding v1", &asset.0.to_le_bytes()),
+        Entry::Holding(asset) => {
+            blake3::derive_key("wmall 2026 holding v1", &asset.0.to_le_bytes())
+        }
     };
     join(&account.0, &entry)
 }
@@ -66,7 +70,10 @@ const UNMARKED_TABLES: [(u16, &str); 12] = [
 ];
 
 fn hash_table(module: u16, table: &str) -> [u8; 32] {
-    blake3::derive_key("wmall 2026 table v1", &[&module.to_le_bytes(), table.as_bytes()].concat())
+    blake3::derive_key(
+        "wmall 2026 table v1",
+        &[&module.to_le_bytes(), table.as_bytes()].concat(),
+    )
 }
 
 pub(crate) fn hash_entry(entry: &[u8]) -> [u8; 32] {
@@ -81,7 +88,11 @@ pub fn entry(module: u16, table: &str, entry: &[u8]) -> Key {
 /// Returns the state key of an entry in a [`Table`](crate::Table).
 pub(crate) fn in_table(module: u16, table: &str, suffix: &[u8; 16]) -> Key {
     let mut prefix = hash_table(module, table);
-    prefix.iter_mut().skip(8).zip(TABLE_MARK).for_each(|(to, from)| *to = *from);
+    prefix
+        .iter_mut()
+        .skip(8)
+        .zip(TABLE_MARK)
+        .for_each(|(to, from)| *to = *from);
     join(&prefix, suffix)
 }
 
@@ -191,7 +202,11 @@ mod tests {
             seats(),
             in_table(77, "new", &[0; 16]),
         ];
-        assert!(of_ledger.into_iter().all(|key| is_reserved(&AccountId(key))));
+        assert!(
+            of_ledger
+                .into_iter()
+                .all(|key| is_reserved(&AccountId(key)))
+        );
         assert!(!is_reserved(&id));
     }
 }

@@ -30,7 +30,9 @@ impl FirstUpgrade {
     /// Returns the upgrade that one of a genesis's sections requests. Its protocol may be newer than this release, which
     /// can then be the chain's client but cannot execute its blocks.
     pub fn find<'a>(genesis: &Genesis, sections: impl Iterator<Item = &'a String>) -> Option<Self> {
-        let protocol = sections.filter_map(|name| name.strip_prefix(Self::PREFIX)?.parse().ok()).max()?;
+        let protocol = sections
+            .filter_map(|name| name.strip_prefix(Self::PREFIX)?.parse().ok())
+            .max()?;
         (genesis.protocol() == Self::FROM && protocol > Self::FROM).then_some(Self(protocol))
     }
 }
@@ -96,7 +98,8 @@ impl<'a> Launch<'a> {
     ///
     /// [`BadGenesis::Section`] if it is unknown or out of range.
     pub fn set(&mut self, name: &str, value: u64) -> Result<(), BadGenesis> {
-        ModuleParameter::check(self.parameters, self.protocol, name, value).map_err(BadGenesis::Section)?;
+        ModuleParameter::check(self.parameters, self.protocol, name, value)
+            .map_err(BadGenesis::Section)?;
         protocol::merge(&mut self.state, &VALUES, [(name.to_string(), value)]);
         self.state.keep();
         Ok(())
@@ -123,9 +126,11 @@ impl<'a> Launch<'a> {
             block: (self.chain, Sequence(0), self.genesis.time),
             origin: (council(), TransactionId([0; 32])),
         };
-        let ran =
-            call.run(&mut self.state, |context| step(context).map_err(|why| context.reject(u16::MAX, why)));
-        ran.result.map_err(|_| BadGenesis::Section(ran.reason.unwrap_or_default()))?;
+        let ran = call.run(&mut self.state, |context| {
+            step(context).map_err(|why| context.reject(u16::MAX, why))
+        });
+        ran.result
+            .map_err(|_| BadGenesis::Section(ran.reason.unwrap_or_default()))?;
         self.state.keep();
         Ok(())
     }

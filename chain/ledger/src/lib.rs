@@ -82,15 +82,20 @@ pub use dry_run::dry_run;
 pub use due::{DUE_AT_ONCE, FAILED_ACTIONS, FailedAction, Priority};
 pub use events::{HoldState, LedgerEvent};
 pub use execute::{
-    Executed, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate, would_skip,
+    Executed, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate,
+    would_skip,
 };
 pub use fault::Fault;
 pub use fees::FeeRule;
 pub use genesis::{BadGenesis, Council, FirstAsset, FirstValidator, Genesis, Predecessor, council};
-pub use history::{Frontier, leaf, prove_consistency, prove_inclusion, verify_consistency, verify_inclusion};
+pub use history::{
+    Frontier, leaf, prove_consistency, prove_inclusion, verify_consistency, verify_inclusion,
+};
 pub use hold::{HOLDS, Hold, HoldTerms, held};
 pub use ids::{AccountId, AssetId, TransactionId};
-pub use keys::{Key, account as account_key, asset as asset_key, holding as holding_key, is_reserved};
+pub use keys::{
+    Key, account as account_key, asset as asset_key, holding as holding_key, is_reserved,
+};
 pub use launch::{FirstUpgrade, Launch};
 pub use light::{CertifiedCheckpoint, FinalReceipt, LightClient, NotProven};
 pub use money::{MoneyError, fee_pot, pot};
@@ -100,7 +105,8 @@ pub use parameters::{BadParameters, MAX_BLOCK_BYTES, Parameters};
 pub use parts::{join_parts, join_ranges, part_bits, part_of, part_root, range_root};
 pub use proofs::{BLOCK_PROOF_WEIGHT, VerifyProofs};
 pub use protocol::{
-    ModuleParameter, NEWEST_PROTOCOL, PERMITS, PREDECESSORS, RESTRICTED, SUSPENDED, has_extra_checkpoint,
+    ModuleParameter, NEWEST_PROTOCOL, PERMITS, PREDECESSORS, RESTRICTED, SUSPENDED,
+    has_extra_checkpoint,
 };
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};
@@ -109,7 +115,9 @@ pub use seats::{NextSeats, REMEMBERED, Seats, SeatsError, is_address};
 pub use state::{Overlay, State, StateError, WithWrites, Writes, hash_idle_writes};
 pub use subtrees::{SubtreeId, Subtrees, TreeBuilder, frontier_at, grow, prove_block};
 pub use table::{Position, Table, TableKey};
-pub use transaction::{Body, MAX_TRANSACTION, MAX_VALID_MS, Rejected, Signed, Transaction, Unsigned};
+pub use transaction::{
+    Body, MAX_TRANSACTION, MAX_VALID_MS, Rejected, Signed, Transaction, Unsigned,
+};
 pub use trie::{AccountPage, AccountProof, BadProof, KeyProof, prove, prove_key, state_root};
 
 /// A day of chain time, in milliseconds.

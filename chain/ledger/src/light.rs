@@ -11,8 +11,8 @@
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{
-    BadCertificate, Certificate, ChainId, Checker, Digest, Epoch, Sequence, ValidatorSet, ValidatorSetError,
-    ValidatorSets, VoteKind,
+    BadCertificate, Certificate, ChainId, Checker, Digest, Epoch, Sequence, ValidatorSet,
+    ValidatorSetError, ValidatorSets, VoteKind,
 };
 
 use crate::block::{Header, Receipt};
@@ -32,7 +32,10 @@ pub struct CertifiedCheckpoint {
 impl CertifiedCheckpoint {
     /// Whether this checkpoint ends its epoch.
     pub fn is_last_of_its_epoch(&self) -> bool {
-        self.checkpoint.next.as_ref().is_some_and(|(end, _)| *end == self.checkpoint.sequence)
+        self.checkpoint
+            .next
+            .as_ref()
+            .is_some_and(|(end, _)| *end == self.checkpoint.sequence)
     }
 }
 
@@ -104,8 +107,15 @@ impl LightClient {
     ///
     /// Returns [`ValidatorSetError`] if they are not a valid validator set.
     pub fn new(genesis: &Genesis) -> Result<Self, ValidatorSetError> {
-        let keys = genesis.validators.iter().map(|validator| validator.key).collect();
-        Ok(Self { chain: genesis.id(), sets: ValidatorSets::of(ValidatorSet::new(Epoch(0), keys)?) })
+        let keys = genesis
+            .validators
+            .iter()
+            .map(|validator| validator.key)
+            .collect();
+        Ok(Self {
+            chain: genesis.id(),
+            sets: ValidatorSets::of(ValidatorSet::new(Epoch(0), keys)?),
+        })
     }
 
     /// Creates a client that trusts the validators in `checkpoint`, which the caller must have verified
@@ -116,7 +126,10 @@ impl LightClient {
     /// Returns [`ValidatorSetError`] if they are not a valid validator set.
     pub fn trusting(chain: ChainId, checkpoint: &Checkpoint) -> Result<Self, ValidatorSetError> {
         let set = ValidatorSet::new(checkpoint.epoch, checkpoint.validators.clone())?;
-        Ok(Self { chain, sets: ValidatorSets::of(set) })
+        Ok(Self {
+            chain,
+            sets: ValidatorSets::of(set),
+        })
     }
 
     /// Verifies a checkpoint, and learns the next epoch's validators if it lists them. The client needs one
@@ -153,8 +166,15 @@ impl LightClient {
     /// - [`NotProven::UnknownEpoch`] or [`NotProven::OldEpoch`] if it is any other epoch.
     /// - [`NotProven::OtherCheckpoint`] if the certificate is not for this checkpoint.
     /// - [`NotProven::Certificate`] if the certificate is invalid.
-    pub fn check(&self, certified: &CertifiedCheckpoint, checker: &dyn Checker) -> Result<(), NotProven> {
-        let CertifiedCheckpoint { checkpoint, certificate } = certified;
+    pub fn check(
+        &self,
+        certified: &CertifiedCheckpoint,
+        checker: &dyn Checker,
+    ) -> Result<(), NotProven> {
+        let CertifiedCheckpoint {
+            checkpoint,
+            certificate,
+        } = certified;
         let set = self.set(checkpoint.epoch)?;
         let vote = &certificate.vote;
         let is_its = vote.kind == VoteKind::Checkpoint
@@ -173,13 +193,20 @@ impl LightClient {
 
     /// Returns the newest epoch whose validators are known.
     pub fn newest(&self) -> Epoch {
-        self.sets.iter().last().map_or(Epoch(0), ValidatorSet::epoch)
+        self.sets
+            .iter()
+            .last()
+            .map_or(Epoch(0), ValidatorSet::epoch)
     }
 
     /// Returns the validator set of an epoch, if it is known and recent enough to trust.
     pub(crate) fn set(&self, epoch: Epoch) -> Result<&ValidatorSet, NotProven> {
         let set = self.sets.get(epoch).ok_or(NotProven::UnknownEpoch(epoch))?;
-        if epoch.0.saturating_add(1) < self.newest().0 { Err(NotProven::OldEpoch(epoch)) } else { Ok(set) }
+        if epoch.0.saturating_add(1) < self.newest().0 {
+            Err(NotProven::OldEpoch(epoch))
+        } else {
+            Ok(set)
+        }
     }
 
     /// Verifies that the block with this height and hash is final. `path` is the Merkle path from the hash to
@@ -196,10 +223,16 @@ impl LightClient {
         checker: &dyn Checker,
     ) -> Result<(), NotProven> {
         self.check(certified, checker)?;
-        let Checkpoint { sequence, history, .. } = &certified.checkpoint;
+        let Checkpoint {
+            sequence, history, ..
+        } = &certified.checkpoint;
         // Leaf 0 is the chain id, so a block's index is its height.
         let place = (height.0, sequence.0.saturating_add(1));
-        if verify_inclusion(history, place, hash, path) { Ok(()) } else { Err(NotProven::Block) }
+        if verify_inclusion(history, place, hash, path) {
+            Ok(())
+        } else {
+            Err(NotProven::Block)
+        }
     }
 
     /// Verifies that a receipt is final.
@@ -208,9 +241,25 @@ impl LightClient {
     ///
     /// Fails like [`LightClient::check_block`], or with [`NotProven::Receipt`] if the receipt is not in the
     /// block.
-    pub fn check_receipt(&self, found: &FinalReceipt, checker: &dyn Checker) -> Result<(), NotProven> {
-        let FinalReceipt { receipt, index, in_block, header, in_history, checkpoint } = found;
-        self.check_block((header.sequence, &header.hash()), in_history, checkpoint, checker)?;
+    pub fn check_receipt(
+        &self,
+        found: &FinalReceipt,
+        checker: &dyn Checker,
+    ) -> Result<(), NotProven> {
+        let FinalReceipt {
+            receipt,
+            index,
+            in_block,
+            header,
+            in_history,
+            checkpoint,
+        } = found;
+        self.check_block(
+            (header.sequence, &header.hash()),
+            in_history,
+            checkpoint,
+            checker,
+        )?;
         let place = (u64::from(*index), u64::from(header.count));
         if !verify_inclusion(&header.receipts, place, &receipt.hash(), in_block) {
             return Err(NotProven::Receipt);

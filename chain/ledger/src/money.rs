@@ -34,7 +34,10 @@ pub enum MoneyError {
 
 /// Returns the id of a module account: an account that a module owns and that is not derived from a key.
 pub fn pot(module: u16, name: &str) -> AccountId {
-    AccountId(blake3::derive_key("wmall 2026 pot v1", &[&module.to_le_bytes(), name.as_bytes()].concat()))
+    AccountId(blake3::derive_key(
+        "wmall 2026 pot v1",
+        &[&module.to_le_bytes(), name.as_bytes()].concat(),
+    ))
 }
 
 /// Returns the account that collects fees.
@@ -44,7 +47,9 @@ pub fn fee_pot() -> AccountId {
 
 /// Returns an account's holding of an asset, with a zero balance if it never held any.
 pub(crate) fn holding(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> Holding {
-    state.read(&keys::holding(account, asset)).unwrap_or(Holding::new(asset))
+    state
+        .read(&keys::holding(account, asset))
+        .unwrap_or(Holding::new(asset))
 }
 
 fn change(
@@ -67,7 +72,13 @@ pub(crate) fn take(
     (asset, units): (AssetId, u64),
     by: Option<&TransactionId>,
 ) -> Result<(), MoneyError> {
-    let less = |has: u64| has.checked_sub(units).ok_or(MoneyError::TooLittle { asset, has, wanted: units });
+    let less = |has: u64| {
+        has.checked_sub(units).ok_or(MoneyError::TooLittle {
+            asset,
+            has,
+            wanted: units,
+        })
+    };
     change(state, (from, to), asset, by, less)
 }
 
@@ -78,7 +89,9 @@ pub(crate) fn give(
     (asset, units): (AssetId, u64),
     by: Option<&TransactionId>,
 ) -> Result<(), MoneyError> {
-    change(state, (to, from), asset, by, |has| has.checked_add(units).ok_or(MoneyError::Overflow(asset)))
+    change(state, (to, from), asset, by, |has| {
+        has.checked_add(units).ok_or(MoneyError::Overflow(asset))
+    })
 }
 
 /// Updates an asset's supply. `change` returns `None` on overflow.

@@ -58,7 +58,10 @@ impl LightClient {
         found: &OrderedTransaction,
         checker: &dyn Checker,
     ) -> Result<(), NotProven> {
-        let Committed { proposal, certificate } = &found.block;
+        let Committed {
+            proposal,
+            certificate,
+        } = &found.block;
         let vote = &certificate.vote;
         let is_its = vote.kind == VoteKind::Commit
             && (vote.epoch, vote.sequence) == (proposal.epoch, proposal.sequence)
@@ -67,9 +70,15 @@ impl LightClient {
             return Err(NotProven::OtherBlock);
         }
         certificate.verify(self.chain(), self.set(vote.epoch)?, checker)?;
-        let is_in_block = proposal.batches.contains(&Batch::digest_of(&found.origin, &found.payload));
+        let is_in_block = proposal
+            .batches
+            .contains(&Batch::digest_of(&found.origin, &found.payload));
         let all = split_batch(&found.payload).unwrap_or_default();
         let is_it = |bytes: &[u8]| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id);
-        if is_in_block && all.into_iter().any(is_it) { Ok(()) } else { Err(NotProven::Transaction) }
+        if is_in_block && all.into_iter().any(is_it) {
+            Ok(())
+        } else {
+            Err(NotProven::Transaction)
+        }
     }
 }

@@ -49,7 +49,10 @@ pub struct PageId {
 }
 
 impl PageId {
-    const ROOT: Self = Self { prefix: [0; 32], depth: 0 };
+    const ROOT: Self = Self {
+        prefix: [0; 32],
+        depth: 0,
+    };
 
     /// Returns the length of the page's key prefix in nibbles. There are few shallow pages, and every read
     /// passes through them.
@@ -60,15 +63,26 @@ impl PageId {
     /// Returns the nibble of `key` that follows this page's prefix.
     fn half(&self, key: &Key) -> u8 {
         let byte = key.get(usize::from(self.depth / 2)).copied().unwrap_or(0);
-        if self.depth.is_multiple_of(2) { byte >> 4 } else { byte & 15 }
+        if self.depth.is_multiple_of(2) {
+            byte >> 4
+        } else {
+            byte & 15
+        }
     }
 
     fn child(&self, half: u8) -> Self {
         let mut prefix = self.prefix;
         if let Some(byte) = prefix.get_mut(usize::from(self.depth / 2)) {
-            *byte |= if self.depth.is_multiple_of(2) { half << 4 } else { half };
+            *byte |= if self.depth.is_multiple_of(2) {
+                half << 4
+            } else {
+                half
+            };
         }
-        Self { prefix, depth: self.depth.saturating_add(1) }
+        Self {
+            prefix,
+            depth: self.depth.saturating_add(1),
+        }
     }
 
     fn bits(&self) -> usize {
@@ -117,7 +131,9 @@ fn present(page: Option<Vec<u8>>, leaves: u64) -> Result<Vec<u8>, StateError> {
     match page {
         Some(page) => Ok(page),
         None if leaves == 0 => Ok(EMPTY.to_vec()),
-        None => Err(StateError(format!("a state page with {leaves} keys is missing"))),
+        None => Err(StateError(format!(
+            "a state page with {leaves} keys is missing"
+        ))),
     }
 }
 
@@ -183,9 +199,16 @@ pub struct Updated {
 /// Returns [`StateError`] if a page is unreadable, missing or corrupt, or if a worker thread panics.
 pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError> {
     let changes: Vec<Change<'_>> = writes.iter().collect();
-    let mut update = Update { pages, changed: BTreeMap::new() };
+    let mut update = Update {
+        pages,
+        changed: BTreeMap::new(),
+    };
     let ChildSummary { node, leaves } = update.change((PageId::ROOT, 0), &changes)?;
-    Ok(Updated { root: Digest(node), leaves, pages: update.changed })
+    Ok(Updated {
+        root: Digest(node),
+        leaves,
+        pages: update.changed,
+    })
 }
 
 type Change<'a> = (&'a Key, &'a Option<Vec<u8>>);
@@ -212,23 +235,35 @@ impl Update<'_> {
     ) -> Result<ChildSummary, StateError> {
         let page = present(self.pages.page(&id)?, before)?;
         let mut below = match Page::read(&page).map_err(damaged)? {
-            Page::Leaves(leaves, known) => return Ok(self.put(id, &merge(&leaves, changes), &known)),
+            Page::Leaves(leaves, known) => {
+                return Ok(self.put(id, &merge(&leaves, changes), &known));
+            }
             Page::Inner(below) => below,
         };
         let parts = changes.chunk_by(|(a, _), (b, _)| id.half(a) == id.half(b));
         let parts = parts.filter_map(|part| {
             let half = id.half(part.first()?.0);
-            Some(Branch { half, leaves: below.get(usize::from(half))?.leaves, changes: part })
+            Some(Branch {
+                half,
+                leaves: below.get(usize::from(half))?.leaves,
+                changes: part,
+            })
         });
         let parts: Vec<Branch<'_>> = parts.collect();
         let is_large = id == PageId::ROOT && changes.len() >= PARALLEL_THRESHOLD;
-        let done = if is_large { self.share(id, &parts)? } else { self.change_each(id, &parts)? };
+        let done = if is_large {
+            self.share(id, &parts)?
+        } else {
+            self.change_each(id, &parts)?
+        };
         for (half, changed) in done {
             if let Some(place) = below.get_mut(usize::from(half)) {
                 *place = changed;
             }
         }
-        let leaves = below.iter().fold(0u64, |sum, below| sum.saturating_add(below.leaves));
+        let leaves = below
+            .iter()
+            .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
         let node = join(&below);
         self.changed.insert(id, Some(write_inner(&below)));
         if leaves > COLLAPSE_THRESHOLD {
@@ -236,8 +271,13 @@ impl Update<'_> {
         }
         let mut all = Vec::new();
         self.take((id, leaves), &mut all)?;
-        let all: Vec<UpdatedLeaf<'_>> =
-            all.iter().map(|(key, value)| UpdatedLeaf { leaf: (key, value), is_new: true }).collect();
+        let all: Vec<UpdatedLeaf<'_>> = all
+            .iter()
+            .map(|(key, value)| UpdatedLeaf {
+                leaf: (key, value),
+                is_new: true,
+            })
+            .collect();
         Ok(self.put(id, &all, &[]))
     }
 
@@ -247,27 +287,43 @@ impl Update<'_> {
         parts: &[Branch<'_>],
     ) -> Result<Vec<(u8, ChildSummary)>, StateError> {
         let change = |part: &Branch<'_>| {
-            Ok((part.half, self.change((id.child(part.half), part.leaves), part.changes)?))
+            Ok((
+                part.half,
+                self.change((id.child(part.half), part.leaves), part.changes)?,
+            ))
         };
         parts.iter().map(change).collect()
     }
 
     /// Updates the branches on several threads. Pages under different nibbles are independent.
-    fn share(&mut self, id: PageId, parts: &[Branch<'_>]) -> Result<Vec<(u8, ChildSummary)>, StateError> {
+    fn share(
+        &mut self,
+        id: PageId,
+        parts: &[Branch<'_>],
+    ) -> Result<Vec<(u8, ChildSummary)>, StateError> {
         let pages = self.pages;
         let change = |parts| {
-            let mut own = Update { pages, changed: BTreeMap::new() };
+            let mut own = Update {
+                pages,
+                changed: BTreeMap::new(),
+            };
             own.change_each(id, parts).map(|below| (below, own.changed))
         };
         let shares = parts.chunks(parts.len().div_ceil(THREADS).max(1));
         let done: Vec<_> = std::thread::scope(|scope| {
-            let threads: Vec<_> = shares.map(|share| scope.spawn(move || change(share))).collect();
-            threads.into_iter().map(std::thread::ScopedJoinHandle::join).collect()
+            let threads: Vec<_> = shares
+                .map(|share| scope.spawn(move || change(share)))
+                .collect();
+            threads
+                .into_iter()
+                .map(std::thread::ScopedJoinHandle::join)
+                .collect()
         });
         let mut all = Vec::with_capacity(parts.len());
         for share in done {
-            let (below, mut changed) = share
-                .map_err(|_| StateError("a thread panicked while updating the state pages".into()))??;
+            let (below, mut changed) = share.map_err(|_| {
+                StateError("a thread panicked while updating the state pages".into())
+            })??;
             all.extend(below);
             self.changed.append(&mut changed);
         }
@@ -275,29 +331,46 @@ impl Update<'_> {
     }
 
     /// Writes leaves into a page without children, splitting it into as many pages as needed.
-    fn put(&mut self, id: PageId, leaves: &[UpdatedLeaf<'_>], known: &[Shortcut<'_>]) -> ChildSummary {
+    fn put(
+        &mut self,
+        id: PageId,
+        leaves: &[UpdatedLeaf<'_>],
+        known: &[Shortcut<'_>],
+    ) -> ChildSummary {
         let count = leaves.len() as u64;
         if leaves.len() <= MAX_LEAVES {
             let mut nodes = Nodes::new(leaves, known, id.bits());
             let node = nodes.root();
             let page = write_leaves(leaves.iter().map(|present| present.leaf), &nodes.shortcuts);
             self.changed.insert(id, (count > 0).then_some(page));
-            return ChildSummary { node, leaves: count };
+            return ChildSummary {
+                node,
+                leaves: count,
+            };
         }
         let mut below = [ChildSummary::NOTHING; FANOUT];
         for part in leaves.chunk_by(|a, b| id.half(a.leaf.0) == id.half(b.leaf.0)) {
-            let Some(UpdatedLeaf { leaf: (key, _), .. }) = part.first() else { continue };
+            let Some(UpdatedLeaf { leaf: (key, _), .. }) = part.first() else {
+                continue;
+            };
             let half = id.half(key);
             if let Some(place) = below.get_mut(usize::from(half)) {
                 *place = self.put(id.child(half), part, known);
             }
         }
         self.changed.insert(id, Some(write_inner(&below)));
-        ChildSummary { node: join(&below), leaves: count }
+        ChildSummary {
+            node: join(&below),
+            leaves: count,
+        }
     }
 
     /// Deletes a page and its descendants, and appends their leaves to `all` in key order.
-    fn take(&mut self, (id, leaves): (PageId, u64), all: &mut Vec<(Key, Vec<u8>)>) -> Result<(), StateError> {
+    fn take(
+        &mut self,
+        (id, leaves): (PageId, u64),
+        all: &mut Vec<(Key, Vec<u8>)>,
+    ) -> Result<(), StateError> {
         let page = match self.changed.insert(id, None) {
             Some(changed) => changed,
             None => self.pages.page(&id)?,
@@ -305,7 +378,10 @@ impl Update<'_> {
         match Page::read(&present(page, leaves)?).map_err(damaged)? {
             Page::Leaves(leaves, _) => all.extend(leaves.into_iter().map(owned)),
             Page::Inner(below) => {
-                for (half, below) in (0..).zip(below.iter()).filter(|(_, below)| below.leaves > 0) {
+                for (half, below) in (0..)
+                    .zip(below.iter())
+                    .filter(|(_, below)| below.leaves > 0)
+                {
                     self.take((id.child(half), below.leaves), all)?;
                 }
             }
@@ -317,13 +393,22 @@ impl Update<'_> {
 /// Merges changes into leaves. Both must be sorted by key.
 fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<UpdatedLeaf<'a>> {
     let mut merged = Vec::with_capacity(leaves.len().saturating_add(changes.len()));
-    let mut leaves = leaves.iter().map(|leaf| UpdatedLeaf { leaf: *leaf, is_new: false }).peekable();
+    let mut leaves = leaves
+        .iter()
+        .map(|leaf| UpdatedLeaf {
+            leaf: *leaf,
+            is_new: false,
+        })
+        .peekable();
     for (key, value) in changes {
         while let Some(before) = leaves.next_if(|before| before.leaf.0 < *key) {
             merged.push(before);
         }
         let _replaced = leaves.next_if(|before| before.leaf.0 == *key);
-        merged.extend(value.iter().map(|value| UpdatedLeaf { leaf: (key, value), is_new: true }));
+        merged.extend(value.iter().map(|value| UpdatedLeaf {
+            leaf: (key, value),
+            is_new: true,
+        }));
     }
     merged.extend(leaves);
     merged

@@ -45,7 +45,9 @@ pub enum BadParameters {
     BlockBytes(u64),
     /// The chain would deadlock: it would wait for the archive before the next checkpoint, and blocks are
     /// archived only at checkpoints.
-    #[error("archive_bound ({archive_bound}) must not be less than checkpoint_interval ({interval})")]
+    #[error(
+        "archive_bound ({archive_bound}) must not be less than checkpoint_interval ({interval})"
+    )]
     ArchiveBound {
         /// Value of `archive_bound`.
         archive_bound: u64,
@@ -62,9 +64,19 @@ pub enum BadParameters {
 
 impl Default for Parameters {
     fn default() -> Self {
-        let Config { checkpoint_interval, archive_bound, .. } = Config::default();
+        let Config {
+            checkpoint_interval,
+            archive_bound,
+            ..
+        } = Config::default();
         let (max_batches, max_batch_bytes) = (64, 256 << 10);
-        Self { checkpoint_interval, archive_bound, max_batches, max_batch_bytes, fees: FeeRule::FREE }
+        Self {
+            checkpoint_interval,
+            archive_bound,
+            max_batches,
+            max_batch_bytes,
+            fees: FeeRule::FREE,
+        }
     }
 }
 
@@ -89,7 +101,9 @@ impl Parameters {
     /// Like [`Self::with`], for one or more changes.
     pub fn with_all(self, changes: &[(String, u64)]) -> Option<Self> {
         changes.first()?;
-        changes.iter().try_fold(self, |next, (name, value)| next.with(name, *value))
+        changes
+            .iter()
+            .try_fold(self, |next, (name, value)| next.with(name, *value))
     }
 
     /// Reads the current parameters. A state without a genesis yields the defaults.
@@ -107,8 +121,18 @@ impl Parameters {
 
     /// Returns the consensus configuration for these parameters, with defaults for the node-local settings.
     pub fn config(&self) -> Config {
-        let Self { checkpoint_interval, archive_bound, max_batches, .. } = *self;
-        Config { checkpoint_interval, archive_bound, max_batches: max_batches as usize, ..Config::default() }
+        let Self {
+            checkpoint_interval,
+            archive_bound,
+            max_batches,
+            ..
+        } = *self;
+        Config {
+            checkpoint_interval,
+            archive_bound,
+            max_batches: max_batches as usize,
+            ..Config::default()
+        }
     }
 
     /// Checks that the chain may switch from these parameters to `next`.
@@ -131,12 +155,23 @@ impl Parameters {
         }
         let (archive_bound, interval) = (self.archive_bound, self.checkpoint_interval);
         if archive_bound < interval {
-            return Err(BadParameters::ArchiveBound { archive_bound, interval });
+            return Err(BadParameters::ArchiveBound {
+                archive_bound,
+                interval,
+            });
         }
         let asset = self.fees.asset;
-        if self.fees == (FeeRule { asset, ..FeeRule::FREE }) {
+        if self.fees
+            == (FeeRule {
+                asset,
+                ..FeeRule::FREE
+            })
+        {
             return Ok(());
         }
-        state.read::<Asset>(&keys::asset(asset)).map(|_| ()).ok_or(BadParameters::Fees(asset))
+        state
+            .read::<Asset>(&keys::asset(asset))
+            .map(|_| ())
+            .ok_or(BadParameters::Fees(asset))
     }
 }

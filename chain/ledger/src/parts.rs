@@ -19,8 +19,12 @@ pub fn part_bits(leaves: u64) -> u8 {
 
 /// Returns the index of the part that contains `key`, for a split by `bits` bits.
 pub fn part_of(key: &Key, bits: u8) -> usize {
-    let first = key.first_chunk().map_or(0, |first| u64::from_be_bytes(*first));
-    first.checked_shr(u64::BITS.saturating_sub(u32::from(bits))).unwrap_or(0) as usize
+    let first = key
+        .first_chunk()
+        .map_or(0, |first| u64::from_be_bytes(*first));
+    first
+        .checked_shr(u64::BITS.saturating_sub(u32::from(bits)))
+        .unwrap_or(0) as usize
 }
 
 /// Returns the root over the leaves of one part, which must be sorted by key.
@@ -41,7 +45,10 @@ pub fn join_parts(roots: &[Digest]) -> Digest {
 }
 
 /// Returns the root over the leaves of a range, which must be sorted by key.
-pub fn range_root<'a>(range: &KeyRange, leaves: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Digest {
+pub fn range_root<'a>(
+    range: &KeyRange,
+    leaves: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>,
+) -> Digest {
     Digest(subtree(usize::from(range.depth), leaves))
 }
 
@@ -49,11 +56,15 @@ pub fn range_root<'a>(range: &KeyRange, leaves: impl IntoIterator<Item = (&'a Ke
 ///
 /// Returns `None` unless the ranges cover every key exactly once, in order.
 pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Option<Digest> {
-    let mut expected = Some(KeyRange { first: [0; 32], depth: 0 });
+    let mut expected = Some(KeyRange {
+        first: [0; 32],
+        depth: 0,
+    });
     let mut open: Vec<(u16, Digest)> = Vec::new();
     for (range, mut root) in ranges {
         let largest = expected?;
-        if range.first != largest.first || !(largest.depth..=KEY_BITS as u16).contains(&range.depth) {
+        if range.first != largest.first || !(largest.depth..=KEY_BITS as u16).contains(&range.depth)
+        {
             return None;
         }
         expected = range.following();
@@ -63,7 +74,9 @@ pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Opti
         }
         open.push((depth, root));
     }
-    open.pop().filter(|_| expected.is_none()).map(|(_, root)| root)
+    open.pop()
+        .filter(|_| expected.is_none())
+        .map(|(_, root)| root)
 }
 
 #[cfg(test)]
@@ -83,11 +96,22 @@ mod tests {
     fn the_root_follows_from_the_parts() {
         for count in [0u32, 1, 2, 3, 9, 500] {
             let key = |n: u32| blake3::derive_key("parts", &n.to_le_bytes());
-            let state: BTreeMap<Key, Vec<u8>> = (0..count).map(|n| (key(n), vec![n as u8; 9])).collect();
+            let state: BTreeMap<Key, Vec<u8>> =
+                (0..count).map(|n| (key(n), vec![n as u8; 9])).collect();
             for bits in 0..=6u8 {
-                let of = |part| state.iter().filter(move |(key, _)| part_of(key, bits) == part);
-                let roots: Vec<Digest> = (0..1usize << bits).map(|part| part_root(bits, of(part))).collect();
-                assert_eq!(join_parts(&roots), state_root(&state), "{count} leaves by {bits} bits");
+                let of = |part| {
+                    state
+                        .iter()
+                        .filter(move |(key, _)| part_of(key, bits) == part)
+                };
+                let roots: Vec<Digest> = (0..1usize << bits)
+                    .map(|part| part_root(bits, of(part)))
+                    .collect();
+                assert_eq!(
+                    join_parts(&roots),
+                    state_root(&state),
+                    "{count} leaves by {bits} bits"
+                );
             }
         }
     }

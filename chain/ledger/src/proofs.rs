@@ -32,7 +32,10 @@ pub(crate) struct Proofs {
 
 impl Proofs {
     pub(crate) fn assumed() -> Self {
-        Self { results: None, admitted: 0 }
+        Self {
+            results: None,
+            admitted: 0,
+        }
     }
 
     pub(crate) fn verified(
@@ -49,8 +52,21 @@ impl Proofs {
             }
             first.extend((weight > 0).then_some(unsigned));
         }
-        let results = if first.is_empty() { Vec::new() } else { verify(&first) };
-        Self { results: Some(first.iter().map(|unsigned| unsigned.id()).zip(results).collect()), admitted: 0 }
+        let results = if first.is_empty() {
+            Vec::new()
+        } else {
+            verify(&first)
+        };
+        Self {
+            results: Some(
+                first
+                    .iter()
+                    .map(|unsigned| unsigned.id())
+                    .zip(results)
+                    .collect(),
+            ),
+            admitted: 0,
+        }
     }
 
     pub(crate) fn has_room(&self, weight: u32) -> bool {
@@ -66,6 +82,8 @@ impl Proofs {
     ) -> bool {
         self.admitted = self.admitted.saturating_add(weight);
         let alone = || runtime.verify_proofs(&[unsigned]) == [true];
-        self.results.as_ref().is_none_or(|results| results.get(id).copied().unwrap_or_else(alone))
+        self.results
+            .as_ref()
+            .is_none_or(|results| results.get(id).copied().unwrap_or_else(alone))
     }
 }

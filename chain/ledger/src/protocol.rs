@@ -38,7 +38,9 @@ pub const SUSPENDED: Table<(), Vec<AccountId>> = Table::new(0, "suspended");
 
 pub(crate) fn is_suspended(state: &Overlay<'_>, account: &AccountId) -> bool {
     static KEY: LazyLock<Key> = LazyLock::new(|| SUSPENDED.key(&()));
-    state.read::<Vec<AccountId>>(&KEY).is_some_and(|all| all.contains(account))
+    state
+        .read::<Vec<AccountId>>(&KEY)
+        .is_some_and(|all| all.contains(account))
 }
 
 pub(crate) type Values = BTreeMap<String, u64>;
@@ -74,16 +76,25 @@ impl ModuleParameter {
     ///
     /// Returns the reason if it is not.
     pub fn check(known: &[Self], protocol: u16, name: &str, value: u64) -> Result<(), String> {
-        let found = known.iter().find(|known| known.name == name && known.since <= protocol);
-        let (min, max) = found.ok_or_else(|| format!("protocol {protocol} has no parameter {name:?}"))?.range;
+        let found = known
+            .iter()
+            .find(|known| known.name == name && known.since <= protocol);
+        let (min, max) = found
+            .ok_or_else(|| format!("protocol {protocol} has no parameter {name:?}"))?
+            .range;
         if (min..=max).contains(&value) {
             return Ok(());
         }
-        Err(format!("{name} must be between {min} and {max}, but is {value}"))
+        Err(format!(
+            "{name} must be between {min} and {max}, but is {value}"
+        ))
     }
 
     pub(crate) fn of(&self, state: &Overlay<'_>) -> u64 {
-        state.get(&VALUES, &()).and_then(|values| values.get(self.name).copied()).unwrap_or(self.default)
+        state
+            .get(&VALUES, &())
+            .and_then(|values| values.get(self.name).copied())
+            .unwrap_or(self.default)
     }
 }
 
@@ -135,7 +146,11 @@ impl Rules {
                  {NEWEST_PROTOCOL}; install a newer release and restart; no data was changed"
             )));
         }
-        Ok(Self { protocol, fees: Parameters::of(state).fees, is_restricted: RESTRICTED.of(state) != 0 })
+        Ok(Self {
+            protocol,
+            fees: Parameters::of(state).fees,
+            is_restricted: RESTRICTED.of(state) != 0,
+        })
     }
 
     pub(crate) fn has_allowances(&self) -> bool {

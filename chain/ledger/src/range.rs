@@ -42,6 +42,9 @@ impl KeyRange {
         let at = (0..usize::from(self.depth).min(256))
             .rev()
             .find(|at| with_bit(&self.first, *at) != self.first)?;
-        Some(Self::around(&with_bit(&self.first, at), (at as u16).saturating_add(1)))
+        Some(Self::around(
+            &with_bit(&self.first, at),
+            (at as u16).saturating_add(1),
+        ))
     }
 }

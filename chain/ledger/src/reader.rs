@@ -38,7 +38,10 @@ impl<'a> InEpoch<'a> {
         let mut state = Overlay::new(below);
         enter_epoch(&mut state, epoch);
         state.keep();
-        Ok(Self { below, changes: state.finish()? })
+        Ok(Self {
+            below,
+            changes: state.finish()?,
+        })
     }
 }
 
@@ -47,7 +50,11 @@ impl State for InEpoch<'_> {
         WithWrites(self.below, &self.changes).get(key)
     }
 
-    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+    fn entries(
+        &self,
+        keys: RangeInclusive<Key>,
+        max: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         WithWrites(self.below, &self.changes).entries(keys, max)
     }
 }
@@ -108,8 +115,13 @@ impl Reader<'_> {
     /// # Errors
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
-    pub fn module_parameter(&self, parameter: &ModuleParameter) -> Result<(u64, Option<u64>), StateError> {
-        let next = self.get(&NEXT_VALUES, &())?.and_then(|next| next.get(parameter.name).copied());
+    pub fn module_parameter(
+        &self,
+        parameter: &ModuleParameter,
+    ) -> Result<(u64, Option<u64>), StateError> {
+        let next = self
+            .get(&NEXT_VALUES, &())?
+            .and_then(|next| next.get(parameter.name).copied());
         self.with(|state| (parameter.of(state), next))
     }
 
@@ -230,7 +242,11 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the state cannot be read.
     pub fn allowance(&self, account: &AccountId) -> Result<u64, StateError> {
-        self.with(|state| crate::allowance::Allowance::of(state, account).unwrap_or_default().left)
+        self.with(|state| {
+            crate::allowance::Allowance::of(state, account)
+                .unwrap_or_default()
+                .left
+        })
     }
 }
 
@@ -241,11 +257,18 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn accrued(&self, account: &AccountId, at: Time) -> Result<u64, StateError> {
-        let Some(mut stream) = self.get(&STREAM, &())?.filter(|stream| !stream.is_idle(account)) else {
+        let Some(mut stream) = self
+            .get(&STREAM, &())?
+            .filter(|stream| !stream.is_idle(account))
+        else {
             return Ok(0);
         };
         stream.advance(at);
-        let balance = self.holding(account, stream.asset)?.map_or(0, |held| held.balance);
-        Ok(stream.settled(self.get(&SHARES, &account.prefix())?, balance).take())
+        let balance = self
+            .holding(account, stream.asset)?
+            .map_or(0, |held| held.balance);
+        Ok(stream
+            .settled(self.get(&SHARES, &account.prefix())?, balance)
+            .take())
     }
 }

@@ -28,7 +28,12 @@ pub trait Runtime {
     /// # Errors
     ///
     /// Returns a result code, with which the whole transaction fails.
-    fn serve(&self, _caller: u16, _request: &Body, _context: &mut Context<'_, '_>) -> Result<(), u16> {
+    fn serve(
+        &self,
+        _caller: u16,
+        _request: &Body,
+        _context: &mut Context<'_, '_>,
+    ) -> Result<(), u16> {
         Err(Fault::Forbidden as u16)
     }
 

@@ -1,7 +1,9 @@
 //! The validators as stored in the state: the current set, the pending change, and the sets of recent epochs.
 
 use bincode::{Decode, Encode};
-use wmall_rbft::{Epoch, Nonce, PublicKey, Sequence, SetChange, Time, ValidatorSet, ValidatorSetError};
+use wmall_rbft::{
+    Epoch, Nonce, PublicKey, Sequence, SetChange, Time, ValidatorSet, ValidatorSetError,
+};
 
 use crate::ids::AccountId;
 use crate::keys;
@@ -56,7 +58,12 @@ pub enum SeatsError {
 impl Seats {
     /// Reads the validators. A state without a genesis has none.
     pub(crate) fn of(state: &Overlay<'_>) -> Self {
-        let none = Self { epoch: Epoch(0), keys: Vec::new(), next: None, rejoined: None };
+        let none = Self {
+            epoch: Epoch(0),
+            keys: Vec::new(),
+            next: None,
+            rejoined: None,
+        };
         state.read(&keys::seats()).unwrap_or(none)
     }
 
@@ -72,8 +79,11 @@ impl Seats {
         if let Some(next) = this.next.take() {
             this.keys = next.keys;
         }
-        if let Some(forgotten) =
-            this.epoch.0.checked_sub(REMEMBERED).map(|old| keys::former_seats(Epoch(old)))
+        if let Some(forgotten) = this
+            .epoch
+            .0
+            .checked_sub(REMEMBERED)
+            .map(|old| keys::former_seats(Epoch(old)))
         {
             let former: Vec<PublicKey> = state.read(&forgotten).unwrap_or_default();
             state.remove(forgotten);
@@ -111,7 +121,8 @@ impl Seats {
 
     /// Returns the earliest block time at which the next validator may rejoin.
     pub fn next_rejoin(&self) -> Time {
-        self.rejoined.map_or(Time(0), |last| last.plus(REJOIN_PAUSE_MS))
+        self.rejoined
+            .map_or(Time(0), |last| last.plus(REJOIN_PAUSE_MS))
     }
 
     /// Records a rejoin at `now`, unless the previous one is too recent.
@@ -125,8 +136,17 @@ impl Seats {
 
     /// Returns the pending change in the form that consensus takes.
     pub(crate) fn change(&self) -> Result<Option<SetChange>, StateError> {
-        let Some(NextSeats { asked, keys, rejoined }) = self.next.clone() else { return Ok(None) };
-        SetChange::new(asked, keys, rejoined).map(Some).map_err(|error| StateError(error.to_string()))
+        let Some(NextSeats {
+            asked,
+            keys,
+            rejoined,
+        }) = self.next.clone()
+        else {
+            return Ok(None);
+        };
+        SetChange::new(asked, keys, rejoined)
+            .map(Some)
+            .map_err(|error| StateError(error.to_string()))
     }
 }
 

@@ -34,7 +34,11 @@ pub trait State {
     /// # Errors
     ///
     /// Returns [`StateError`] if the storage is unreadable or corrupt, or cannot list keys.
-    fn entries(&self, _keys: RangeInclusive<Key>, _max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+    fn entries(
+        &self,
+        _keys: RangeInclusive<Key>,
+        _max: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         Err(StateError("this state cannot list keys".into()))
     }
 }
@@ -44,8 +48,15 @@ impl State for BTreeMap<Key, Vec<u8>> {
         Ok(Self::get(self, key).cloned())
     }
 
-    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-        Ok(within(self, &keys).take(max).map(|(key, value)| (*key, value.clone())).collect())
+    fn entries(
+        &self,
+        keys: RangeInclusive<Key>,
+        max: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        Ok(within(self, &keys)
+            .take(max)
+            .map(|(key, value)| (*key, value.clone()))
+            .collect())
     }
 }
 
@@ -55,7 +66,8 @@ fn within<'a, V>(
     keys: &RangeInclusive<Key>,
 ) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {
     let last = *keys.end();
-    map.range(*keys.start()..).take_while(move |(key, _)| **key <= last)
+    map.range(*keys.start()..)
+        .take_while(move |(key, _)| **key <= last)
 }
 
 /// Changed keys with their new values. `None` deletes a key.
@@ -66,23 +78,36 @@ pub struct WithWrites<'a>(pub &'a dyn State, pub &'a Writes);
 
 impl State for WithWrites<'_> {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
-        self.1.get(key).map_or_else(|| self.0.get(key), |value| Ok(value.clone()))
+        self.1
+            .get(key)
+            .map_or_else(|| self.0.get(key), |value| Ok(value.clone()))
     }
 
-    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+    fn entries(
+        &self,
+        keys: RangeInclusive<Key>,
+        max: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut found = Vec::new();
         let mut next = Some(*keys.start());
         // Pages grow while deletions empty them, so the cost follows the deletions before the last entry returned.
         let mut size = max;
         while let Some(first) = next.filter(|first| first <= keys.end() && found.len() < max) {
             let page = self.0.entries(first..=*keys.end(), size)?;
-            let last = page.last().filter(|_| page.len() == size).map_or(*keys.end(), |(key, _)| *key);
+            let last = page
+                .last()
+                .filter(|_| page.len() == size)
+                .map_or(*keys.end(), |(key, _)| *key);
             let wanted = max.saturating_sub(found.len());
-            let written =
-                within(self.1, &(first..=last)).filter_map(|(key, value)| Some((*key, value.clone()?)));
-            let kept = page.into_iter().filter(|(key, _)| !self.1.contains_key(key));
+            let written = within(self.1, &(first..=last))
+                .filter_map(|(key, value)| Some((*key, value.clone()?)));
+            let kept = page
+                .into_iter()
+                .filter(|(key, _)| !self.1.contains_key(key));
             found.extend(
-                BTreeMap::from_iter(kept.take(wanted).chain(written.take(wanted))).into_iter().take(wanted),
+                BTreeMap::from_iter(kept.take(wanted).chain(written.take(wanted)))
+                    .into_iter()
+                    .take(wanted),
             );
             next = keys::following(last);
             size = size.saturating_mul(2);
@@ -119,7 +144,13 @@ impl<'a> Overlay<'a> {
     /// Creates an overlay with no changes.
     pub fn new(below: &'a dyn State) -> Self {
         let (block, transaction) = (Writes::new(), Writes::new());
-        Self { below, block, transaction, seen: RefCell::default(), failed: OnceCell::new() }
+        Self {
+            below,
+            block,
+            transaction,
+            seen: RefCell::default(),
+            failed: OnceCell::new(),
+        }
     }
 
     /// Reads and decodes the value at `key`, including buffered changes. Returns `None` if the key is absent,
@@ -134,7 +165,11 @@ impl<'a> Overlay<'a> {
     }
 
     /// Reads an entry of a table.
-    pub(crate) fn get<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Option<V> {
+    pub(crate) fn get<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Option<V> {
         self.read(&table.key(key))
     }
 
@@ -156,7 +191,10 @@ impl<'a> Overlay<'a> {
         max: usize,
     ) -> Vec<(Position, V)> {
         let block = WithWrites(self.below, &self.block);
-        let (state, last) = (WithWrites(&block, &self.transaction), table.key(&Position(*range.end())));
+        let (state, last) = (
+            WithWrites(&block, &self.transaction),
+            table.key(&Position(*range.end())),
+        );
         let (mut found, mut next) = (Vec::new(), Some(*range.start()));
         while let Some(first) = next.take().filter(|_| found.len() < max) {
             let wanted = max.saturating_sub(found.len());
@@ -167,7 +205,8 @@ impl<'a> Overlay<'a> {
                 next = position.checked_add(1).filter(|_| page.len() == wanted);
                 // Under protocol 1, a transfer could put a holding into the range of a future table.
                 if Holding::stored_at(key, value).is_none() {
-                    let value = decode(value).map_err(|error| self.fail(StateError(error.to_string())));
+                    let value =
+                        decode(value).map_err(|error| self.fail(StateError(error.to_string())));
                     found.extend(value.map(|value| (Position(position), value)));
                 }
             }
@@ -213,7 +252,9 @@ impl<'a> Overlay<'a> {
     }
 
     fn had_key(&self, key: &Key) -> bool {
-        self.block.get(key).map_or_else(|| self.read_below(key).is_some(), Option::is_some)
+        self.block
+            .get(key)
+            .map_or_else(|| self.read_below(key).is_some(), Option::is_some)
     }
 
     fn new_keys(&self) -> impl Iterator<Item = &Key> {
@@ -226,14 +267,20 @@ impl<'a> Overlay<'a> {
     /// Whether an account had nonces or a holding before the current transaction.
     pub(crate) fn had_account(&self, id: &AccountId) -> bool {
         let (first, last) = keys::range_of(id);
-        let any =
-            || WithWrites(self.below, &self.block).entries(first..=last, 1).map_err(|error| self.fail(error));
+        let any = || {
+            WithWrites(self.below, &self.block)
+                .entries(first..=last, 1)
+                .map_err(|error| self.fail(error))
+        };
         self.had_key(&keys::account(id)) || any().is_ok_and(|found| !found.is_empty())
     }
 
     /// Returns the accounts to which the current transaction adds a key. Only the prefixes of the ids are right.
     pub(crate) fn new_accounts(&self) -> Vec<AccountId> {
-        self.new_keys().map(|key| AccountId(*key)).filter(|id| !keys::is_reserved(id)).collect()
+        self.new_keys()
+            .map(|key| AccountId(*key))
+            .filter(|id| !keys::is_reserved(id))
+            .collect()
     }
 
     /// Returns the lowest position of a table that the current transaction has written.

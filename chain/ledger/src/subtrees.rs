@@ -98,9 +98,15 @@ fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, St
 ///
 /// Returns [`StateError`] if `index` is not less than `count`, or a stored subtree is missing or cannot be
 /// read.
-pub fn prove_block(subtrees: &dyn Subtrees, index: u64, count: u64) -> Result<Vec<Digest>, StateError> {
+pub fn prove_block(
+    subtrees: &dyn Subtrees,
+    index: u64,
+    count: u64,
+) -> Result<Vec<Digest>, StateError> {
     if index >= count {
-        return Err(StateError(format!("index {index} is out of range for a history of {count} hashes")));
+        return Err(StateError(format!(
+            "index {index} is out of range for a history of {count} hashes"
+        )));
     }
     let (mut first, mut count, mut path) = (0u64, count, Vec::new());
     while count > 1 {
@@ -127,7 +133,9 @@ mod tests {
 
     impl Subtrees for BTreeMap<SubtreeId, Digest> {
         fn subtree(&self, id: SubtreeId) -> Result<Digest, StateError> {
-            self.get(&id).copied().ok_or_else(|| StateError(format!("no subtree {id:?}")))
+            self.get(&id)
+                .copied()
+                .ok_or_else(|| StateError(format!("no subtree {id:?}")))
         }
     }
 
@@ -142,10 +150,18 @@ mod tests {
             assert_eq!(built, full);
             subtrees.extend(full);
             let so_far = &hashes[..=count];
-            assert_eq!(root_of(&subtrees, 0, so_far.len() as u64).unwrap(), root(so_far));
+            assert_eq!(
+                root_of(&subtrees, 0, so_far.len() as u64).unwrap(),
+                root(so_far)
+            );
             for index in 0..so_far.len() {
                 let path = prove_block(&subtrees, index as u64, so_far.len() as u64).unwrap();
-                assert_eq!(Some(path), prove_inclusion(so_far, index), "{index} of {}", so_far.len());
+                assert_eq!(
+                    Some(path),
+                    prove_inclusion(so_far, index),
+                    "{index} of {}",
+                    so_far.len()
+                );
             }
         }
         let mut frontier = Frontier::default();

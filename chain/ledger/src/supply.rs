@@ -11,11 +11,18 @@ use crate::keys;
 use crate::state::{State, StateError, Writes};
 
 /// Returns the assets whose total balance changed by a different amount than their supply.
-pub(crate) fn unbalanced_assets(below: &dyn State, writes: &Writes) -> Result<Vec<AssetId>, StateError> {
+pub(crate) fn unbalanced_assets(
+    below: &dyn State,
+    writes: &Writes,
+) -> Result<Vec<AssetId>, StateError> {
     let mut changes = BTreeMap::<AssetId, i128>::new();
     for (key, value) in writes {
-        let now = value.as_ref().and_then(|value| Holding::stored_at(key, value));
-        let before = below.get(key)?.and_then(|value| Holding::stored_at(key, &value));
+        let now = value
+            .as_ref()
+            .and_then(|value| Holding::stored_at(key, value));
+        let before = below
+            .get(key)?
+            .and_then(|value| Holding::stored_at(key, &value));
         for (held, sign) in [(now, 1i128), (before, -1)] {
             let Some(held) = held else { continue };
             let change = changes.entry(held.asset).or_default();
@@ -26,10 +33,14 @@ pub(crate) fn unbalanced_assets(below: &dyn State, writes: &Writes) -> Result<Ve
     for (asset, change) in changes {
         let key = keys::asset(asset);
         let supply = |value: Option<Vec<u8>>| {
-            value.and_then(|value| decode::<Asset>(&value).ok()).map_or(0, |asset| i128::from(asset.supply))
+            value
+                .and_then(|value| decode::<Asset>(&value).ok())
+                .map_or(0, |asset| i128::from(asset.supply))
         };
         let before = supply(below.get(&key)?);
-        let now = writes.get(&key).map_or(before, |value| supply(value.clone()));
+        let now = writes
+            .get(&key)
+            .map_or(before, |value| supply(value.clone()));
         if now.saturating_sub(before) != change {
             alone.push(asset);
         }

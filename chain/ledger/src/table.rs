@@ -27,7 +27,10 @@ pub trait TableKey {
 
 impl<T: Encode> TableKey for T {
     fn suffix(&self) -> [u8; 16] {
-        keys::hash_entry(&encode(self)).first_chunk().copied().unwrap_or_default()
+        keys::hash_entry(&encode(self))
+            .first_chunk()
+            .copied()
+            .unwrap_or_default()
     }
 }
 
@@ -40,7 +43,11 @@ impl TableKey for Position {
 impl<K: TableKey, V: Encode + Decode<()>> Table<K, V> {
     /// Declares the table `name` of a module. Neither may ever change.
     pub const fn new(module: u16, name: &'static str) -> Self {
-        Self { module, name, types: PhantomData }
+        Self {
+            module,
+            name,
+            types: PhantomData,
+        }
     }
 
     /// Returns the state key of an entry, with which a validator can prove it.
@@ -57,6 +64,8 @@ impl<K: TableKey, V: Encode + Decode<()>> Table<K, V> {
 impl<V: Encode + Decode<()>> Table<Position, V> {
     /// Returns the position that a state key stands for, if it lies in this table.
     pub fn position_of(&self, key: &Key) -> Option<Position> {
-        key.last_chunk().filter(|_| self.contains(key)).map(|suffix| Position(u128::from_be_bytes(*suffix)))
+        key.last_chunk()
+            .filter(|_| self.contains(key))
+            .map(|suffix| Position(u128::from_be_bytes(*suffix)))
     }
 }

@@ -52,7 +52,13 @@ pub struct Unsigned {
 
 impl Unsigned {
     /// Creates a transaction in lane 0 with one signature, no separate fee payer and a maximum fee of 0.
-    pub fn new(chain: &ChainId, sender: AccountId, nonce: u64, valid_until_ms: u64, body: Body) -> Self {
+    pub fn new(
+        chain: &ChainId,
+        sender: AccountId,
+        nonce: u64,
+        valid_until_ms: u64,
+        body: Body,
+    ) -> Self {
         Self {
             version: VERSION,
             chain: chain.0.0,
@@ -150,7 +156,12 @@ impl Transaction {
             return Err(Rejected::TooLong(bytes.len()));
         }
         let (this, id) = Self::read(bytes)?;
-        let Unsigned { version, chain: own, lane, .. } = this.unsigned;
+        let Unsigned {
+            version,
+            chain: own,
+            lane,
+            ..
+        } = this.unsigned;
         if version != VERSION {
             return Err(Rejected::Version(version));
         }
@@ -160,9 +171,15 @@ impl Transaction {
         if usize::from(lane) >= MAX_LANES {
             return Err(Rejected::Lane(lane));
         }
-        let rising = this.signatures.windows(2).all(|pair| matches!(pair, [a, b] if a.key < b.key));
+        let rising = this
+            .signatures
+            .windows(2)
+            .all(|pair| matches!(pair, [a, b] if a.key < b.key));
         let count = this.signatures.len();
-        if !(1..=2 * MAX_KEYS).contains(&count) || count != usize::from(this.unsigned.signatures) || !rising {
+        if !(1..=2 * MAX_KEYS).contains(&count)
+            || count != usize::from(this.unsigned.signatures)
+            || !rising
+        {
             return Err(Rejected::Signers);
         }
         let good = |signed: &Signed| checker.check(&signed.key, &id.0, &signed.signature);

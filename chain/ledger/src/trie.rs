@@ -45,7 +45,10 @@ pub fn state_root<'a>(pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -
 }
 
 /// Returns the root of the subtree over leaves whose keys share their first `depth` bits.
-pub(crate) fn subtree<'a>(depth: usize, pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Node {
+pub(crate) fn subtree<'a>(
+    depth: usize,
+    pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>,
+) -> Node {
     build_trie::<Hasher>(depth, pairs.into_iter().map(leaf_of), |_| ())
 }
 
@@ -95,15 +98,24 @@ pub struct BadProof;
 /// Proves all entries of an account, or that it has none. `state` must be sorted by key.
 pub fn prove(state: &[(Key, Vec<u8>)], account: &AccountId) -> AccountProof {
     let (first, last) = keys::range_of(account);
-    let foreign = |leaves: &[(Key, Vec<u8>)]| leaves.iter().any(|(key, _)| !(first..=last).contains(key));
-    let (beside, leaves) = descend(state, &first, 0..ACCOUNT_BITS, |left| left.len() > 1 && foreign(left));
-    AccountProof { beside, leaves: leaves.to_vec() }
+    let foreign =
+        |leaves: &[(Key, Vec<u8>)]| leaves.iter().any(|(key, _)| !(first..=last).contains(key));
+    let (beside, leaves) = descend(state, &first, 0..ACCOUNT_BITS, |left| {
+        left.len() > 1 && foreign(left)
+    });
+    AccountProof {
+        beside,
+        leaves: leaves.to_vec(),
+    }
 }
 
 /// Proves the value at a key, or that the key is absent. `state` must be sorted by key.
 pub fn prove_key(state: &[(Key, Vec<u8>)], key: &Key) -> KeyProof {
     let (beside, leaves) = descend(state, key, 0..KEY_BITS, |left| left.len() > 1);
-    KeyProof { beside, leaf: leaves.first().cloned() }
+    KeyProof {
+        beside,
+        leaf: leaves.first().cloned(),
+    }
 }
 
 /// Descends towards a key through the bit positions in `bits`, while `goes_on` accepts the remaining leaves.
@@ -120,8 +132,15 @@ pub(crate) fn descend<'a>(
             break;
         }
         let (zeros, ones) = left.split_at(left.partition_point(|(key, _)| !bit(key, depth)));
-        let (own, other) = if bit(towards, depth) { (ones, zeros) } else { (zeros, ones) };
-        beside.push(subtree(depth.saturating_add(1), other.iter().map(|(key, value)| (key, value))));
+        let (own, other) = if bit(towards, depth) {
+            (ones, zeros)
+        } else {
+            (zeros, ones)
+        };
+        beside.push(subtree(
+            depth.saturating_add(1),
+            other.iter().map(|(key, value)| (key, value)),
+        ));
         left = own;
     }
     (beside, left)
@@ -130,7 +149,11 @@ pub(crate) fn descend<'a>(
 /// Computes the root from the node at the end of the path to a key, and the siblings along that path.
 fn ascend(mut node: Node, towards: &Key, beside: &[Node]) -> Node {
     for (at, beside) in beside.iter().enumerate().rev() {
-        let (left, right) = if bit(towards, at) { (*beside, node) } else { (node, *beside) };
+        let (left, right) = if bit(towards, at) {
+            (*beside, node)
+        } else {
+            (node, *beside)
+        };
         node = Hasher::hash_internal(&InternalData { left, right });
     }
     node
@@ -149,12 +172,15 @@ impl KeyProof {
     pub fn verify(&self, root: &Digest, key: &Key) -> Result<Option<&[u8]>, BadProof> {
         let depth = self.beside.len();
         let leaf = self.leaf.as_ref();
-        let in_place = leaf.is_none_or(|(found, _)| (0..depth).all(|at| bit(found, at) == bit(key, at)));
+        let in_place =
+            leaf.is_none_or(|(found, _)| (0..depth).all(|at| bit(found, at) == bit(key, at)));
         let node = subtree(depth, leaf.map(|(key, value)| (key, value)));
         if depth > KEY_BITS || !in_place || ascend(node, key, &self.beside) != root.0 {
             return Err(BadProof);
         }
-        Ok(leaf.filter(|(found, _)| found == key).map(|(_, value)| value.as_slice()))
+        Ok(leaf
+            .filter(|(found, _)| found == key)
+            .map(|(_, value)| value.as_slice()))
     }
 }
 
@@ -170,11 +196,17 @@ impl AccountProof {
     ///
     /// Returns [`BadProof`] if the proof does not cover the whole account, does not lead to `root`, or has an
     /// entry that cannot be decoded.
-    pub fn verify(&self, root: &Digest, id: &AccountId) -> Result<(Option<Account>, Vec<Holding>), BadProof> {
+    pub fn verify(
+        &self,
+        root: &Digest,
+        id: &AccountId,
+    ) -> Result<(Option<Account>, Vec<Holding>), BadProof> {
         if self.beside.len() > ACCOUNT_BITS {
             return Err(BadProof);
         }
-        let AccountPage { account, holdings, .. } = self.verify_page(root, id, None)?;
+        let AccountPage {
+            account, holdings, ..
+        } = self.verify_page(root, id, None)?;
         Ok((account, holdings))
     }
 
@@ -196,7 +228,10 @@ impl AccountProof {
             return Err(BadProof);
         }
         let range = KeyRange::around(&from, depth as u16);
-        let rising = self.leaves.windows(2).all(|pair| matches!(pair, [a, b] if a.0 < b.0));
+        let rising = self
+            .leaves
+            .windows(2)
+            .all(|pair| matches!(pair, [a, b] if a.0 < b.0));
         if !rising || !self.leaves.iter().all(|(key, _)| range.contains(key)) {
             return Err(BadProof);
         }
@@ -205,7 +240,11 @@ impl AccountProof {
             return Err(BadProof);
         }
         let (mut account, mut holdings) = (None, Vec::new());
-        for (key, value) in self.leaves.iter().filter(|(key, _)| (from..=last).contains(key)) {
+        for (key, value) in self
+            .leaves
+            .iter()
+            .filter(|(key, _)| (from..=last).contains(key))
+        {
             if *key == first {
                 account = Some(decode(value).map_err(|_| BadProof)?);
             } else {
@@ -213,12 +252,22 @@ impl AccountProof {
             }
         }
         holdings.sort_by_key(|holding| holding.asset);
-        let next = range.following().map(|next| next.first).filter(|next| *next <= last);
-        Ok(AccountPage { account, holdings, next })
+        let next = range
+            .following()
+            .map(|next| next.first)
+            .filter(|next| *next <= last);
+        Ok(AccountPage {
+            account,
+            holdings,
+            next,
+        })
     }
 
     /// Returns the balance of `asset` in a list of verified holdings, or 0 if it is not listed.
     pub fn balance(holdings: &[Holding], asset: AssetId) -> u64 {
-        holdings.iter().find(|holding| holding.asset == asset).map_or(0, |holding| holding.balance)
+        holdings
+            .iter()
+            .find(|holding| holding.asset == asset)
+            .map_or(0, |holding| holding.balance)
     }
 }

@@ -15,7 +15,9 @@ use tari_bulletproofs_plus::range_parameters::RangeParameters;
 use tari_bulletproofs_plus::range_proof::VerifyAction;
 use tari_bulletproofs_plus::range_statement::RangeStatement;
 use tari_bulletproofs_plus::range_witness::RangeWitness;
-use tari_bulletproofs_plus::ristretto::{RistrettoRangeProof, create_pedersen_gens_with_extension_degree};
+use tari_bulletproofs_plus::ristretto::{
+    RistrettoRangeProof, create_pedersen_gens_with_extension_degree,
+};
 use tari_bulletproofs_plus::{PedersenGens, Transcript};
 
 use crate::{Binding, ProofError};
@@ -31,13 +33,18 @@ pub type Commitment = [u8; 32];
 
 fn generators() -> &'static PedersenGens<RistrettoPoint> {
     static GENERATORS: OnceLock<PedersenGens<RistrettoPoint>> = OnceLock::new();
-    GENERATORS.get_or_init(|| create_pedersen_gens_with_extension_degree(ExtensionDegree::DefaultPedersen))
+    GENERATORS.get_or_init(|| {
+        create_pedersen_gens_with_extension_degree(ExtensionDegree::DefaultPedersen)
+    })
 }
 
 /// Returns the parameters for a proof over `count` commitments, if a proof can have that many.
 fn parameters(count: usize) -> Option<&'static RangeParameters<RistrettoPoint>> {
-    static ALL: [OnceLock<Option<RangeParameters<RistrettoPoint>>>; 3] = [const { OnceLock::new() }; 3];
-    let width = (1..=MAX_COMMITMENTS).contains(&count).then(|| count.next_power_of_two())?;
+    static ALL: [OnceLock<Option<RangeParameters<RistrettoPoint>>>; 3] =
+        [const { OnceLock::new() }; 3];
+    let width = (1..=MAX_COMMITMENTS)
+        .contains(&count)
+        .then(|| count.next_power_of_two())?;
     ALL.get(width.ilog2() as usize)?
         .get_or_init(|| RangeParameters::init(BITS, width, generators().clone()).ok())
         .as_ref()
@@ -49,7 +56,9 @@ fn commit(units: Scalar, blinding: Scalar) -> RistrettoPoint {
 }
 
 fn point(commitment: &Commitment) -> Option<RistrettoPoint> {
-    CompressedRistretto(*commitment).decompress().filter(|point| !point.is_identity())
+    CompressedRistretto(*commitment)
+        .decompress()
+        .filter(|point| !point.is_identity())
 }
 
 /// What a commitment hides.
@@ -84,7 +93,11 @@ pub fn offset(inputs: &[Opening], outputs: &[Opening]) -> [u8; 32] {
 }
 
 /// Whether the inputs and a public amount add up to the outputs and another public amount.
-pub fn balances(inputs: (&[Commitment], u64), outputs: (&[Commitment], u64), offset: &[u8; 32]) -> bool {
+pub fn balances(
+    inputs: (&[Commitment], u64),
+    outputs: (&[Commitment], u64),
+    offset: &[u8; 32],
+) -> bool {
     let check = || {
         let sum = |all: &[Commitment]| all.iter().map(point).sum::<Option<RistrettoPoint>>();
         let public = Scalar::from(outputs.1) - Scalar::from(inputs.1);
@@ -100,7 +113,10 @@ pub fn balances(inputs: (&[Commitment], u64), outputs: (&[Commitment], u64), off
 pub fn proof_length(count: usize) -> usize {
     match count {
         0 => 0,
-        _ => 1 + 32 * (6 + 2 * (BITS * count.min(MAX_COMMITMENTS).next_power_of_two()).ilog2() as usize),
+        _ => {
+            1 + 32
+                * (6 + 2 * (BITS * count.min(MAX_COMMITMENTS).next_power_of_two()).ilog2() as usize)
+        }
     }
 }
 
@@ -130,15 +146,25 @@ fn statement(commitments: &[Commitment]) -> Option<RangeStatement<RistrettoPoint
 /// # Errors
 ///
 /// Fails unless there are 1 to [`MAX_COMMITMENTS`] openings.
-pub fn prove(binding: &Binding, openings: &[Opening], entropy: [u8; 32]) -> Result<Vec<u8>, ProofError> {
+pub fn prove(
+    binding: &Binding,
+    openings: &[Opening],
+    entropy: [u8; 32],
+) -> Result<Vec<u8>, ProofError> {
     let statement = statement(&Vec::from_iter(openings.iter().map(Opening::commitment)));
-    let statement = statement.ok_or_else(|| ProofError::of("a range proof covers 1 to 4 amounts"))?;
-    let secrets =
-        openings.iter().map(|opening| CommitmentOpening::new(opening.units, vec![opening.blinding()]));
+    let statement =
+        statement.ok_or_else(|| ProofError::of("a range proof covers 1 to 4 amounts"))?;
+    let secrets = openings
+        .iter()
+        .map(|opening| CommitmentOpening::new(opening.units, vec![opening.blinding()]));
     let witness = RangeWitness::init(padded(secrets.collect())).map_err(ProofError::of)?;
     let mut random = ChaCha20Rng::from_seed(entropy);
-    let proof =
-        RistrettoRangeProof::prove_with_rng(&mut transcript(binding), &statement, &witness, &mut random);
+    let proof = RistrettoRangeProof::prove_with_rng(
+        &mut transcript(binding),
+        &statement,
+        &witness,
+        &mut random,
+    );
     Ok(proof.map_err(ProofError::of)?.to_bytes())
 }
 
@@ -162,23 +188,26 @@ pub fn verify(claims: &[RangeClaim]) -> Vec<bool> {
         let (mut places, mut statements, mut proofs) = (Vec::new(), Vec::new(), Vec::new());
         for (claim, valid) in claims.iter().zip(&mut valid) {
             let count = claim.commitments.len();
-            let fits = count.next_power_of_two() == width && claim.proof.len() == proof_length(count);
+            let fits =
+                count.next_power_of_two() == width && claim.proof.len() == proof_length(count);
             if fits
                 && claim.proof.first() == Some(&(ExtensionDegree::DefaultPedersen as u8))
-                && let Some((statement, proof)) =
-                    statement(&claim.commitments).zip(RistrettoRangeProof::from_bytes(&claim.proof).ok())
+                && let Some((statement, proof)) = statement(&claim.commitments)
+                    .zip(RistrettoRangeProof::from_bytes(&claim.proof).ok())
             {
                 places.push((&claim.binding, valid));
                 statements.push(statement);
                 proofs.push(proof);
             }
         }
-        let batches =
-            places.chunks_mut(MAX_BATCH).zip(statements.chunks(MAX_BATCH).zip(proofs.chunks(MAX_BATCH)));
+        let batches = places
+            .chunks_mut(MAX_BATCH)
+            .zip(statements.chunks(MAX_BATCH).zip(proofs.chunks(MAX_BATCH)));
         for (places, (statements, proofs)) in batches {
             if !verify_batch(places, statements, proofs) && places.len() > 1 {
-                for (place, (statement, proof)) in
-                    places.chunks_mut(1).zip(statements.chunks(1).zip(proofs.chunks(1)))
+                for (place, (statement, proof)) in places
+                    .chunks_mut(1)
+                    .zip(statements.chunks(1).zip(proofs.chunks(1)))
                 {
                     verify_batch(place, statement, proof);
                 }
@@ -193,10 +222,17 @@ fn verify_batch(
     statements: &[RangeStatement<RistrettoPoint>],
     proofs: &[RistrettoRangeProof],
 ) -> bool {
-    let mut transcripts: Vec<_> = places.iter().map(|(binding, _)| transcript(binding)).collect();
-    let holds =
-        RistrettoRangeProof::verify_batch(&mut transcripts, statements, proofs, VerifyAction::VerifyOnly)
-            .is_ok();
+    let mut transcripts: Vec<_> = places
+        .iter()
+        .map(|(binding, _)| transcript(binding))
+        .collect();
+    let holds = RistrettoRangeProof::verify_batch(
+        &mut transcripts,
+        statements,
+        proofs,
+        VerifyAction::VerifyOnly,
+    )
+    .is_ok();
     places.iter_mut().for_each(|(_, valid)| **valid = holds);
     holds
 }
@@ -205,13 +241,26 @@ fn verify_batch(
 /// compare with it.
 #[doc(hidden)]
 pub fn library_batch(claims: &[RangeClaim]) -> impl Fn() -> bool {
-    let statements: Vec<_> = claims.iter().filter_map(|claim| statement(&claim.commitments)).collect();
-    let proofs: Vec<_> =
-        claims.iter().filter_map(|claim| RistrettoRangeProof::from_bytes(&claim.proof).ok()).collect();
+    let statements: Vec<_> = claims
+        .iter()
+        .filter_map(|claim| statement(&claim.commitments))
+        .collect();
+    let proofs: Vec<_> = claims
+        .iter()
+        .filter_map(|claim| RistrettoRangeProof::from_bytes(&claim.proof).ok())
+        .collect();
     move || {
-        let mut transcripts: Vec<_> = claims.iter().map(|claim| transcript(&claim.binding)).collect();
-        RistrettoRangeProof::verify_batch(&mut transcripts, &statements, &proofs, VerifyAction::VerifyOnly)
-            .is_ok()
+        let mut transcripts: Vec<_> = claims
+            .iter()
+            .map(|claim| transcript(&claim.binding))
+            .collect();
+        RistrettoRangeProof::verify_batch(
+            &mut transcripts,
+            &statements,
+            &proofs,
+            VerifyAction::VerifyOnly,
+        )
+        .is_ok()
     }
 }
 
@@ -220,12 +269,18 @@ mod tests {
     use super::*;
 
     fn opening(units: u64, seed: u8) -> Opening {
-        Opening { units, seed: [seed; 32] }
+        Opening {
+            units,
+            seed: [seed; 32],
+        }
     }
 
     fn claim(binding: u8, amounts: &[u64]) -> RangeClaim {
-        let openings: Vec<_> =
-            amounts.iter().zip(binding..).map(|(units, seed)| opening(*units, seed)).collect();
+        let openings: Vec<_> = amounts
+            .iter()
+            .zip(binding..)
+            .map(|(units, seed)| opening(*units, seed))
+            .collect();
         let proof = prove(&[binding; 32], &openings, [9; 32]).unwrap();
         RangeClaim {
             binding: [binding; 32],
@@ -244,36 +299,72 @@ mod tests {
             claim(5, &[7; 4]),
         ];
         let [_, one, other, three, _] = &good;
-        let with = |proof: Vec<u8>| RangeClaim { proof, ..one.clone() };
+        let with = |proof: Vec<u8>| RangeClaim {
+            proof,
+            ..one.clone()
+        };
         let mut forged: Vec<_> = (0..one.proof.len() + 70)
             .filter(|length| *length != one.proof.len())
             .map(|length| with(one.proof.iter().copied().cycle().take(length).collect()))
             .collect();
         for at in (1..one.proof.len()).step_by(32) {
             for field in [&other.proof[at..at + 32], &[0; 32], &[255; 32]] {
-                forged.push(with([&one.proof[..at], field, &one.proof[at + 32..]].concat()));
+                forged.push(with(
+                    [&one.proof[..at], field, &one.proof[at + 32..]].concat(),
+                ));
             }
         }
         forged.extend([0, 2, 3, 255].map(|degree| with([&[degree], &one.proof[1..]].concat())));
-        forged.push(RangeClaim { binding: other.binding, ..one.clone() });
-        let [first, second] = one.commitments[..] else { panic!() };
-        let lists =
-            [vec![], vec![second, first], vec![first, [0; 32]], vec![first, [255; 32]], vec![first; 5]];
-        forged.extend(lists.map(|commitments| RangeClaim { commitments, ..one.clone() }));
-        forged.push(RangeClaim { commitments: vec![], proof: vec![], ..one.clone() });
-        forged.push(RangeClaim { commitments: [&three.commitments[..], &[first]].concat(), ..three.clone() });
+        forged.push(RangeClaim {
+            binding: other.binding,
+            ..one.clone()
+        });
+        let [first, second] = one.commitments[..] else {
+            panic!()
+        };
+        let lists = [
+            vec![],
+            vec![second, first],
+            vec![first, [0; 32]],
+            vec![first, [255; 32]],
+            vec![first; 5],
+        ];
+        forged.extend(lists.map(|commitments| RangeClaim {
+            commitments,
+            ..one.clone()
+        }));
+        forged.push(RangeClaim {
+            commitments: vec![],
+            proof: vec![],
+            ..one.clone()
+        });
+        forged.push(RangeClaim {
+            commitments: [&three.commitments[..], &[first]].concat(),
+            ..three.clone()
+        });
         let results = verify(&[&good[..], &forged, &good].concat());
-        assert_eq!(results, [vec![true; 5], vec![false; forged.len()], vec![true; 5]].concat());
+        assert_eq!(
+            results,
+            [vec![true; 5], vec![false; forged.len()], vec![true; 5]].concat()
+        );
     }
 
     #[test]
     fn only_equal_sums_balance() {
-        let (inputs, outputs) = ([opening(7, 1), opening(3, 2)], [opening(6, 3), opening(1, 4)]);
+        let (inputs, outputs) = (
+            [opening(7, 1), opening(3, 2)],
+            [opening(6, 3), opening(1, 4)],
+        );
         let [from, to] = [inputs, outputs].map(|all| all.map(|opening| opening.commitment()));
         let offset = offset(&inputs, &outputs);
         assert!(balances((&from, 0), (&to, 3), &offset) && balances((&from, 2), (&to, 5), &offset));
-        assert!(!balances((&from, 0), (&to, 4), &offset) && !balances((&from, 0), (&to, 3), &[255; 32]));
-        assert!(!balances((&[[0; 32]], 0), (&[], 0), &[0; 32]), "the identity is no commitment");
+        assert!(
+            !balances((&from, 0), (&to, 4), &offset) && !balances((&from, 0), (&to, 3), &[255; 32])
+        );
+        assert!(
+            !balances((&[[0; 32]], 0), (&[], 0), &[0; 32]),
+            "the identity is no commitment"
+        );
     }
 
     /// 1 = 2^64 + 1 only in 64-bit arithmetic, and 1 = 2 + (-1) only with an amount that has no range proof.
@@ -281,20 +372,40 @@ mod tests {
     fn sums_do_not_wrap() {
         let (input, outputs) = (opening(1, 1), [opening(u64::MAX, 2), opening(2, 3)]);
         let (from, offset) = ([input.commitment()], offset(&[input], &outputs));
-        assert!(!balances((&from, 0), (&outputs.map(|opening| opening.commitment()), 0), &offset));
-        let commitments =
-            vec![commit(-Scalar::ONE, outputs[0].blinding()).compress().0, outputs[1].commitment()];
+        assert!(!balances(
+            (&from, 0),
+            (&outputs.map(|opening| opening.commitment()), 0),
+            &offset
+        ));
+        let commitments = vec![
+            commit(-Scalar::ONE, outputs[0].blinding()).compress().0,
+            outputs[1].commitment(),
+        ];
         assert!(balances((&from, 0), (&commitments, 0), &offset));
         let proof = prove(&[0; 32], &outputs, [0; 32]).unwrap();
-        assert_eq!(verify(&[RangeClaim { binding: [0; 32], commitments, proof }]), [false]);
+        assert_eq!(
+            verify(&[RangeClaim {
+                binding: [0; 32],
+                commitments,
+                proof
+            }]),
+            [false]
+        );
     }
 
     /// The first multiples of the base point, from appendix A.1 of RFC 9496.
     #[test]
     fn amounts_use_the_base_point_of_ristretto255() {
-        let multiple =
-            |units: u64| data_encoding::HEXLOWER.encode(&commit(units.into(), Scalar::ZERO).compress().0);
-        assert_eq!(multiple(1), "e2f2ae0a6abc4e71a884a961c500515f58e30b6aa582dd8db6a65945e08d2d76");
-        assert_eq!(multiple(2), "6a493210f7499cd17fecb510ae0cea23a110e8d5b901f8acadd3095c73a3b919");
+        let multiple = |units: u64| {
+            data_encoding::HEXLOWER.encode(&commit(units.into(), Scalar::ZERO).compress().0)
+        };
+        assert_eq!(
+            multiple(1),
+            "e2f2ae0a6abc4e71a884a961c500515f58e30b6aa582dd8db6a65945e08d2d76"
+        );
+        assert_eq!(
+            multiple(2),
+            "6a493210f7499cd17fecb510ae0cea23a110e8d5b901f8acadd3095c73a3b919"
+        );
     }
 }

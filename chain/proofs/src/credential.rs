@@ -28,9 +28,15 @@ const SCALAR: usize = 32;
 /// which anyone could forge a proof.
 fn starts_with_points(bytes: &[u8], count: usize) -> bool {
     let is_valid = |point: &[u8; POINT]| {
-        G1Affine::from_compressed(point).into_option().is_some_and(|point| !bool::from(point.is_identity()))
+        G1Affine::from_compressed(point)
+            .into_option()
+            .is_some_and(|point| !bool::from(point.is_identity()))
     };
-    bytes.as_chunks().0.get(..count).is_some_and(|points| points.iter().all(is_valid))
+    bytes
+        .as_chunks()
+        .0
+        .get(..count)
+        .is_some_and(|points| points.iter().all(is_valid))
 }
 
 fn public_key(bytes: &[u8]) -> Option<BBSplusPublicKey> {
@@ -58,9 +64,13 @@ impl IssuerKey {
     ///
     /// Fails only if the library does.
     pub fn of_seed(seed: &[u8; 32]) -> Result<Self, ProofError> {
-        KeyPair::<Suite>::generate(&blake3::derive_key("wmall 2026 issuer key v1", seed), None, None)
-            .map(Self)
-            .map_err(ProofError::of)
+        KeyPair::<Suite>::generate(
+            &blake3::derive_key("wmall 2026 issuer key v1", seed),
+            None,
+            None,
+        )
+        .map(Self)
+        .map_err(ProofError::of)
     }
 
     /// Returns the public key.
@@ -73,7 +83,12 @@ impl IssuerKey {
     /// # Errors
     ///
     /// Fails if the request is invalid.
-    pub fn sign(&self, request: &[u8], header: &[u8], messages: &[Vec<u8>]) -> Result<Vec<u8>, ProofError> {
+    pub fn sign(
+        &self,
+        request: &[u8],
+        header: &[u8],
+        messages: &[Vec<u8>],
+    ) -> Result<Vec<u8>, ProofError> {
         if request.len() != REQUEST_BYTES || !starts_with_points(request, 1) {
             return Err(ProofError::of("the holder's request is malformed"));
         }
@@ -105,12 +120,19 @@ pub fn request() -> Result<(HolderSecret, Vec<u8>), ProofError> {
     let (request, blind) =
         Commitment::<Suite>::commit_with_nym(None, vec![secret.clone()]).map_err(ProofError::of)?;
     let both = [secret.to_bytes(), blind.to_bytes()].concat();
-    Ok((both.try_into().map_err(|_| ProofError::of("a scalar has another length"))?, request.to_bytes()))
+    Ok((
+        both.try_into()
+            .map_err(|_| ProofError::of("a scalar has another length"))?,
+        request.to_bytes(),
+    ))
 }
 
 /// A signed credential with its holder's secret.
 #[derive(Clone)]
-#[expect(missing_docs, reason = "the fields are the arguments and the result of `IssuerKey::sign`")]
+#[expect(
+    missing_docs,
+    reason = "the fields are the arguments and the result of `IssuerKey::sign`"
+)]
 pub struct Credential {
     pub issuer_key: Vec<u8>,
     pub header: Vec<u8>,
@@ -132,7 +154,11 @@ impl Credential {
             return Err(ProofError::of("the credential is malformed"));
         };
         let secret = PseudonymSecret::from_bytes(secret).map_err(ProofError::of)?;
-        Ok((key, vec![secret], BlindFactor::from_bytes(blind).map_err(ProofError::of)?))
+        Ok((
+            key,
+            vec![secret],
+            BlindFactor::from_bytes(blind).map_err(ProofError::of)?,
+        ))
     }
 
     /// Whether the issuer has signed these messages for this secret.
@@ -140,9 +166,12 @@ impl Credential {
         let check = || {
             let (key, secret, blind) = self.parts().ok()?;
             let signature =
-                BlindSignature::<Suite>::from_bytes(self.signature.as_slice().try_into().ok()?).ok()?;
+                BlindSignature::<Suite>::from_bytes(self.signature.as_slice().try_into().ok()?)
+                    .ok()?;
             let (header, messages) = (Some(&self.header[..]), Some(&self.messages[..]));
-            signature.verify_finalize_with_nym(&key, header, messages, None, secret, None, Some(&blind)).ok()
+            signature
+                .verify_finalize_with_nym(&key, header, messages, None, secret, None, Some(&blind))
+                .ok()
         };
         check().is_some()
     }
@@ -199,20 +228,32 @@ pub struct Showing {
 impl Showing {
     /// Verifies the proof.
     pub fn is_valid(&self) -> bool {
-        let disclosed =
-            self.messages.iter().enumerate().filter_map(|(at, message)| Some((at, message.clone()?)));
+        let disclosed = self
+            .messages
+            .iter()
+            .enumerate()
+            .filter_map(|(at, message)| Some((at, message.clone()?)));
         let (indexes, messages): (Vec<_>, Vec<_>) = disclosed.unzip();
         let count = self.messages.len();
         let check = || {
-            let fits = count <= MAX_MESSAGES && self.proof.len() == proof_length(count - indexes.len());
+            let fits =
+                count <= MAX_MESSAGES && self.proof.len() == proof_length(count - indexes.len());
             (fits && self.pseudonym.len() == POINT).then_some(())?;
-            (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1)).then_some(())?;
-            let (key, pseudonym) =
-                (public_key(&self.issuer_key)?, BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?);
-            let (proof, header) =
-                (PoKSignature::<Suite>::from_bytes(&self.proof).ok()?, Some(&self.header[..]));
-            let (messages, indexes, binding) =
-                (Some(&messages[..]), Some(&indexes[..]), Some(&self.binding[..]));
+            (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1))
+                .then_some(())?;
+            let (key, pseudonym) = (
+                public_key(&self.issuer_key)?,
+                BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?,
+            );
+            let (proof, header) = (
+                PoKSignature::<Suite>::from_bytes(&self.proof).ok()?,
+                Some(&self.header[..]),
+            );
+            let (messages, indexes, binding) = (
+                Some(&messages[..]),
+                Some(&indexes[..]),
+                Some(&self.binding[..]),
+            );
             proof
                 .proof_verify_with_nym(
                     &key,

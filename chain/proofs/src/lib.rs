@@ -6,7 +6,12 @@
 #![warn(missing_docs)]
 #![cfg_attr(
     not(test),
-    deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
+    deny(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing
+    )
 )]
 
 pub mod amount;
@@ -28,5 +33,8 @@ impl ProofError {
 
 /// Whether anything can be encrypted to this X25519 public key. Libraries fail or panic on a key of small order.
 pub fn is_encryption_key(key: &[u8; 32]) -> bool {
-    curve25519_dalek_5::MontgomeryPoint(*key).mul_clamped([1; 32]).0 != [0; 32]
+    curve25519_dalek_5::MontgomeryPoint(*key)
+        .mul_clamped([1; 32])
+        .0
+        != [0; 32]
 }

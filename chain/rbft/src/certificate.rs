@@ -60,18 +60,31 @@ impl Certificate {
         }
         let mut signers = vec![0u8; size.div_ceil(8)];
         let mut signatures = Vec::with_capacity(wanted);
-        let by_seat = cast.into_iter().enumerate().filter_map(|(seat, cast)| Some((seat, cast?)));
+        let by_seat = cast
+            .into_iter()
+            .enumerate()
+            .filter_map(|(seat, cast)| Some((seat, cast?)));
         for (seat, signature) in by_seat.take(wanted) {
             *signers.get_mut(seat / 8)? |= 1 << (seat % 8);
             signatures.push(*signature);
         }
-        (signatures.len() == wanted).then_some(Self { vote, signers, signatures })
+        (signatures.len() == wanted).then_some(Self {
+            vote,
+            signers,
+            signatures,
+        })
     }
 
     /// Returns the validator indexes of the signers.
     pub fn seats(&self) -> impl Iterator<Item = Seat> + '_ {
-        let bits = self.signers.iter().flat_map(|byte| (0..8).map(move |bit| byte >> bit & 1 == 1));
-        let set = bits.take(MAX_VALIDATORS).enumerate().filter(|(_, is_set)| *is_set);
+        let bits = self
+            .signers
+            .iter()
+            .flat_map(|byte| (0..8).map(move |bit| byte >> bit & 1 == 1));
+        let set = bits
+            .take(MAX_VALIDATORS)
+            .enumerate()
+            .filter(|(_, is_set)| *is_set);
         set.map(|(seat, _)| Seat(seat as u16))
     }
 
@@ -84,7 +97,9 @@ impl Certificate {
     ) -> Result<(), BadCertificate> {
         self.vote.check_form(set)?;
         // Check the sizes first, so that an oversized certificate costs no signature checks.
-        if self.signers.len() != set.size().div_ceil(8) || self.seats().count() != self.signatures.len() {
+        if self.signers.len() != set.size().div_ceil(8)
+            || self.seats().count() != self.signatures.len()
+        {
             return Err(BadCertificate::Malformed);
         }
         if self.seats().any(|seat| set.key(seat).is_none()) {
@@ -96,7 +111,9 @@ impl Certificate {
         }
         let bytes = self.vote.signing_bytes(chain);
         for (seat, signature) in self.seats().zip(&self.signatures) {
-            let good = set.key(seat).is_some_and(|key| checker.check(key, &bytes, signature));
+            let good = set
+                .key(seat)
+                .is_some_and(|key| checker.check(key, &bytes, signature));
             if !good {
                 return Err(BadCertificate::Signature(seat));
             }
@@ -116,7 +133,10 @@ mod tests {
     use proptest::prelude::*;
 
     fn votes(kind: VoteKind, seats: &[u16]) -> Vec<SignedVote> {
-        seats.iter().map(|&seat| vote(kind).sign(&CHAIN, Seat(seat), &signer(seat))).collect()
+        seats
+            .iter()
+            .map(|&seat| vote(kind).sign(&CHAIN, Seat(seat), &signer(seat)))
+            .collect()
     }
 
     #[test]
@@ -126,17 +146,27 @@ mod tests {
             let all: Vec<u16> = (0..size).rev().collect();
             let cast = votes(VoteKind::Commit, &all);
             let certificate =
-                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &cast).unwrap();
+                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &cast)
+                    .unwrap();
             assert_eq!(certificate.verify(&CHAIN, &set, &Zip215), Ok(()));
             assert_eq!(
-                certificate.seats().map(|s| usize::from(s.0)).collect::<Vec<_>>(),
+                certificate
+                    .seats()
+                    .map(|s| usize::from(s.0))
+                    .collect::<Vec<_>>(),
                 (0..quorum).collect::<Vec<_>>()
             );
             let few = &cast[..quorum - 1];
-            assert_eq!(Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), few), None);
+            assert_eq!(
+                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), few),
+                None
+            );
             // Repeated votes from one validator count once.
             let same = vec![cast[0]; usize::from(size)];
-            assert_eq!(Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &same), None);
+            assert_eq!(
+                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &same),
+                None
+            );
             assert_eq!(
                 Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Prepare), &cast),
                 None,
@@ -149,22 +179,41 @@ mod tests {
     fn what_was_tampered_with_proves_nothing() {
         let set = set(7);
         let cast = votes(VoteKind::Checkpoint, &[0, 1, 3, 4, 6]);
-        let good = Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Checkpoint), &cast).unwrap();
+        let good = Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Checkpoint), &cast)
+            .unwrap();
         assert_eq!(good.signers, [0b0101_1011]);
         type Change = fn(&mut Certificate);
         let changes: [(Change, BadCertificate); 9] = [
             (
                 |c| c.vote.epoch = Epoch(4),
-                BadCertificate::Vote(BadVote::Epoch { found: Epoch(4), wanted: Epoch(3) }),
+                BadCertificate::Vote(BadVote::Epoch {
+                    found: Epoch(4),
+                    wanted: Epoch(3),
+                }),
             ),
-            (|c| c.vote.view = View(1), BadCertificate::Vote(BadVote::View)),
-            (|c| c.vote.sequence.0 += 1, BadCertificate::Signature(Seat(0))),
+            (
+                |c| c.vote.view = View(1),
+                BadCertificate::Vote(BadVote::View),
+            ),
+            (
+                |c| c.vote.sequence.0 += 1,
+                BadCertificate::Signature(Seat(0)),
+            ),
             (|c| c.signers.push(0), BadCertificate::Malformed),
             (|c| c.signers[0] |= 1 << 2, BadCertificate::Malformed),
-            (|c| c.signers[0] ^= 1 << 6 | 1 << 7, BadCertificate::Malformed),
-            (|c| c.signers[0] ^= 1 << 6 | 1 << 5, BadCertificate::Signature(Seat(5))),
+            (
+                |c| c.signers[0] ^= 1 << 6 | 1 << 7,
+                BadCertificate::Malformed,
+            ),
+            (
+                |c| c.signers[0] ^= 1 << 6 | 1 << 5,
+                BadCertificate::Signature(Seat(5)),
+            ),
             (|c| c.signatures.truncate(4), BadCertificate::Malformed),
-            (|c| c.signatures.swap(0, 1), BadCertificate::Signature(Seat(0))),
+            (
+                |c| c.signatures.swap(0, 1),
+                BadCertificate::Signature(Seat(0)),
+            ),
         ];
         for (change, wanted) in changes {
             let mut tampered = good.clone();
@@ -174,7 +223,13 @@ mod tests {
         let mut few = good.clone();
         few.signatures.pop();
         few.signers[0] &= !(1 << 6);
-        assert_eq!(few.verify(&CHAIN, &set, &Zip215), Err(BadCertificate::TooFew { found: 4, wanted: 5 }));
+        assert_eq!(
+            few.verify(&CHAIN, &set, &Zip215),
+            Err(BadCertificate::TooFew {
+                found: 4,
+                wanted: 5
+            })
+        );
     }
 
     proptest! {

@@ -22,14 +22,17 @@ pub enum CodecError {
 }
 
 fn config() -> Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>> {
-    bincode::config::standard().with_fixed_int_encoding().with_limit::<MAX_MESSAGE>()
+    bincode::config::standard()
+        .with_fixed_int_encoding()
+        .with_limit::<MAX_MESSAGE>()
 }
 
 /// Encodes a value.
 pub(crate) fn encode<T: Encode>(value: &T) -> Vec<u8> {
     // Cannot fail: the writer is a vector, and no type here returns an encoding error. Every decoder rejects
     // the empty fallback.
-    bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding()).unwrap_or_default()
+    bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding())
+        .unwrap_or_default()
 }
 
 /// Encodes a value with a leading version byte.
@@ -41,7 +44,9 @@ pub(crate) fn encode_versioned<T: Encode>(version: u8, value: &T) -> Vec<u8> {
 pub(crate) fn decode_versioned<T: Decode<()>>(version: u8, bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         Some((found, rest)) if *found == version => decode(rest),
-        Some((found, _)) => Err(CodecError::Malformed(format!("unsupported version {found}"))),
+        Some((found, _)) => Err(CodecError::Malformed(format!(
+            "unsupported version {found}"
+        ))),
         None => Err(CodecError::Malformed("the input is empty".into())),
     }
 }
@@ -61,7 +66,9 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
 pub fn describe_decode_error(error: DecodeError) -> String {
     match error {
         DecodeError::UnexpectedEnd { .. } => "the input is truncated".into(),
-        DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => "a length exceeds the limit".into(),
+        DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => {
+            "a length exceeds the limit".into()
+        }
         DecodeError::UnexpectedVariant { found, .. } => format!("tag {found} is unknown"),
         DecodeError::Utf8 { .. } => "a string is not UTF-8".into(),
         DecodeError::Other(why) => why.into(),
@@ -80,28 +87,56 @@ mod tests {
     /// The encoding must not change: peers that run other versions have to read it.
     #[test]
     fn the_layout_is_pinned() {
-        let asked = Message::FetchPqc { from: Sequence(3), to: Sequence(258) };
-        assert_eq!(asked.encode(), [14, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]);
-        let batch = crate::Batch { origin: [1; 32], payload: vec![2; 9], signature: [3; 64] };
-        assert_eq!(Message::encode_batch(&batch), Message::Batch(batch).encode());
-        let negotiate = Message::Negotiate { nonce: Nonce(1), epoch: Epoch(2), view: crate::View(3) };
+        let asked = Message::FetchPqc {
+            from: Sequence(3),
+            to: Sequence(258),
+        };
+        assert_eq!(
+            asked.encode(),
+            [14, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]
+        );
+        let batch = crate::Batch {
+            origin: [1; 32],
+            payload: vec![2; 9],
+            signature: [3; 64],
+        };
+        assert_eq!(
+            Message::encode_batch(&batch),
+            Message::Batch(batch).encode()
+        );
+        let negotiate = Message::Negotiate {
+            nonce: Nonce(1),
+            epoch: Epoch(2),
+            view: crate::View(3),
+        };
         assert_eq!(
             negotiate.encode(),
-            [10, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]
+            [
+                10, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0
+            ]
         );
     }
 
     #[test]
     fn lengths_that_are_not_there_and_bytes_too_many_are_refused() {
         let stored = Message::Stored(vec![Digest([7; 32])]).encode();
-        assert_eq!(Message::decode(&stored), Ok(Message::Stored(vec![Digest([7; 32])])));
+        assert_eq!(
+            Message::decode(&stored),
+            Ok(Message::Stored(vec![Digest([7; 32])]))
+        );
         let mut long = stored.clone();
         long.push(0);
         assert_eq!(Message::decode(&long), Err(CodecError::Trailing(1)));
         let mut claims = stored;
         claims[4..12].copy_from_slice(&u64::MAX.to_le_bytes());
-        assert!(matches!(Message::decode(&claims), Err(CodecError::Malformed(_))));
-        assert!(matches!(Message::decode(&[]), Err(CodecError::Malformed(_))));
+        assert!(matches!(
+            Message::decode(&claims),
+            Err(CodecError::Malformed(_))
+        ));
+        assert!(matches!(
+            Message::decode(&[]),
+            Err(CodecError::Malformed(_))
+        ));
     }
 
     proptest! {

@@ -87,19 +87,28 @@ impl Config {
             return Err(ConfigError::Timeouts { first, longest });
         }
         let bytes = self.longest_new_view();
-        if bytes > MAX_MESSAGE as u64 { Err(ConfigError::NewView { bytes }) } else { Ok(()) }
+        if bytes > MAX_MESSAGE as u64 {
+            Err(ConfigError::NewView { bytes })
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the worst-case size of a `NewView` in bytes, for the largest validator set and a full window:
     /// a quorum of `ViewChange` messages, each with one certificate for its checkpoint and one per proposal.
     fn longest_new_view(&self) -> u64 {
-        let quorum = Quorum::new(MAX_VALIDATORS as u32).map_or(0, |quorum| u64::from(quorum.quorum()));
+        let quorum =
+            Quorum::new(MAX_VALIDATORS as u32).map_or(0, |quorum| u64::from(quorum.quorum()));
         // A length takes eight bytes, an enum tag four and an `Option` tag one.
         let numbers = |n: u64| n * size_of::<Sequence>() as u64;
         let digest = size_of::<Digest>() as u64;
-        let certificate = numbers(3) + 4 + digest + 8 + (MAX_VALIDATORS as u64).div_ceil(8) + 8 + 64 * quorum;
-        let proposal = (numbers(3) + 8).saturating_add((self.max_batches as u64).saturating_mul(digest));
-        let prepared = self.window().saturating_mul(certificate.saturating_add(proposal));
+        let certificate =
+            numbers(3) + 4 + digest + 8 + (MAX_VALIDATORS as u64).div_ceil(8) + 8 + 64 * quorum;
+        let proposal =
+            (numbers(3) + 8).saturating_add((self.max_batches as u64).saturating_mul(digest));
+        let prepared = self
+            .window()
+            .saturating_mul(certificate.saturating_add(proposal));
         let change = (numbers(2) + 1 + certificate + 8 + 2 + 64).saturating_add(prepared);
         (4 + numbers(4) + 1 + 8 + 64).saturating_add(quorum.saturating_mul(change))
     }
@@ -165,20 +174,36 @@ mod tests {
             change(&mut config);
             config.check()
         };
-        assert_eq!(checked(|c| c.checkpoint_interval = 0), Err(ConfigError::Zero("checkpoint_interval")));
-        assert_eq!(checked(|c| c.batches_per_seat = 0), Err(ConfigError::Zero("batches_per_seat")));
-        let timeouts = ConfigError::Timeouts { first: 2_000, longest: 1_999 };
+        assert_eq!(
+            checked(|c| c.checkpoint_interval = 0),
+            Err(ConfigError::Zero("checkpoint_interval"))
+        );
+        assert_eq!(
+            checked(|c| c.batches_per_seat = 0),
+            Err(ConfigError::Zero("batches_per_seat"))
+        );
+        let timeouts = ConfigError::Timeouts {
+            first: 2_000,
+            longest: 1_999,
+        };
         assert_eq!(checked(|c| c.max_timeout_ms = 1_999), Err(timeouts));
         let too_long = |checked| matches!(checked, Err(ConfigError::NewView { .. }));
         assert!(too_long(checked(|c| c.checkpoint_interval = 20)));
         assert!(too_long(checked(|c| c.max_batches = 128)));
-        assert!(too_long(checked(|c| (c.checkpoint_interval, c.max_batches) = (u64::MAX, usize::MAX))));
+        assert!(too_long(checked(|c| (
+            c.checkpoint_interval,
+            c.max_batches
+        ) = (u64::MAX, usize::MAX))));
     }
 
     /// The size that `Config::check` tests equals that of a real worst-case message.
     #[test]
     fn the_longest_new_view_is_as_long_as_it_is_said_to_be() {
-        let config = Config { checkpoint_interval: 2, max_batches: 3, ..Config::default() };
+        let config = Config {
+            checkpoint_interval: 2,
+            max_batches: 3,
+            ..Config::default()
+        };
         let quorum = Quorum::new(MAX_VALIDATORS as u32).unwrap().quorum() as usize;
         let certificate = |kind| Certificate {
             vote: vote(kind),
@@ -186,8 +211,14 @@ mod tests {
             signatures: vec![[0; 64]; quorum],
         };
         let batches = vec![Digest([1; 32]); config.max_batches];
-        let proposal = Proposal { batches, ..Proposal::null(Epoch(3), Sequence(70)) };
-        let prepared = Prepared { proposal, certificate: certificate(VoteKind::Prepare) };
+        let proposal = Proposal {
+            batches,
+            ..Proposal::null(Epoch(3), Sequence(70))
+        };
+        let prepared = Prepared {
+            proposal,
+            certificate: certificate(VoteKind::Prepare),
+        };
         let change = ViewChange {
             epoch: Epoch(3),
             view: crate::View(5),
@@ -197,8 +228,17 @@ mod tests {
             signature: [0; 64],
         };
         let (epoch, view, signature) = (Epoch(3), crate::View(5), [0; 64]);
-        let new_view = NewView { epoch, view, changes: vec![change; quorum], signature };
-        let message = Message::Negotiated { nonce: crate::Nonce(1), epoch, new_view: Some(new_view) };
+        let new_view = NewView {
+            epoch,
+            view,
+            changes: vec![change; quorum],
+            signature,
+        };
+        let message = Message::Negotiated {
+            nonce: crate::Nonce(1),
+            epoch,
+            new_view: Some(new_view),
+        };
         assert_eq!(message.encode().len() as u64, config.longest_new_view());
     }
 }

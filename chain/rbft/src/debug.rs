@@ -14,7 +14,10 @@ impl Rbft {
     /// Describes the log and the water marks, to help debug a simulation that stalled.
     pub fn describe(&self) -> String {
         let slot = |(sequence, slot): (Sequence, &crate::state::log::Slot)| {
-            let missing = slot.proposal.as_ref().map(|(_, p)| !self.batches.has_all(p));
+            let missing = slot
+                .proposal
+                .as_ref()
+                .map(|(_, p)| !self.batches.has_all(p));
             let (prepares, commits) = (slot.prepares.len(), slot.commits.len());
             format!(
                 "{sequence}: missing {missing:?} prepares {prepares} commits {commits} {}",
@@ -24,28 +27,54 @@ impl Rbft {
         let slots: Vec<String> = self.log.iter().map(slot).collect();
         let waiting = self.batches.waiting().count();
         let pending = self.epoch_end();
-        let (next, high, base) = (self.proposer.next(), self.high(), self.member.durable().base);
+        let (next, high, base) = (
+            self.proposer.next(),
+            self.high(),
+            self.member.durable().base,
+        );
         format!("{slots:?} next {next} high {high} base {base} end {pending:?} waiting {waiting}")
     }
 
     /// Checks that the incrementally maintained indexes match a full recomputation, and that no possible vote
     /// was missed.
     pub fn recount(&self) -> Result<(), String> {
-        self.batches.recount(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
-        let Durable { accepted, prepared, committed, .. } = self.member.durable();
-        let listed = [self.log.recount(), accepted.recount(), prepared.recount(), committed.recount()];
+        self.batches
+            .recount(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
+        let Durable {
+            accepted,
+            prepared,
+            committed,
+            ..
+        } = self.member.durable();
+        let listed = [
+            self.log.recount(),
+            accepted.recount(),
+            prepared.recount(),
+            committed.recount(),
+        ];
         if listed.contains(&false) {
             return Err(format!(
                 "a batch index is inconsistent; checks of log, accepted, prepared, committed: {listed:?}"
             ));
         }
         let (member, log, batches) = (&self.member, &self.log, &self.batches);
-        let rules = VoteRules { member, log, batches, context: self.vote_context() };
-        let forgotten = |sequence: &Sequence| !log.is_touched(*sequence) && rules.may_advance(*sequence);
-        match self.log.iter().map(|(sequence, _)| sequence).find(forgotten) {
-            Some(sequence) => {
-                Err(format!("sequence {sequence} could advance, but is not queued for processing"))
-            }
+        let rules = VoteRules {
+            member,
+            log,
+            batches,
+            context: self.vote_context(),
+        };
+        let forgotten =
+            |sequence: &Sequence| !log.is_touched(*sequence) && rules.may_advance(*sequence);
+        match self
+            .log
+            .iter()
+            .map(|(sequence, _)| sequence)
+            .find(forgotten)
+        {
+            Some(sequence) => Err(format!(
+                "sequence {sequence} could advance, but is not queued for processing"
+            )),
             None => Ok(()),
         }
     }
@@ -54,11 +83,25 @@ impl Rbft {
     /// of votes (including view-change entries), batches and batch reports.
     pub fn held_for(&self, key: &PublicKey) -> [usize; 3] {
         let batches = self.batches.held_for(key);
-        let Some(seat) = self.member.durable().set.seat_of(key) else { return [0, batches, 0] };
+        let Some(seat) = self.member.durable().set.seat_of(key) else {
+            return [0, batches, 0];
+        };
         let own = |votes: &BTreeMap<Seat, SignedVote>| usize::from(votes.contains_key(&seat));
-        let votes: usize = self.log.slots().map(|s| own(&s.prepares) + own(&s.commits)).sum();
+        let votes: usize = self
+            .log
+            .slots()
+            .map(|s| own(&s.prepares) + own(&s.commits))
+            .sum();
         let checkpoints: usize = self.checkpoints.votes().map(own).sum();
-        let change = self.present.changes().get(seat).map_or(0, |change| 1 + change.prepared.len());
-        [votes + checkpoints + change, batches, self.batches.reported_by(seat)]
+        let change = self
+            .present
+            .changes()
+            .get(seat)
+            .map_or(0, |change| 1 + change.prepared.len());
+        [
+            votes + checkpoints + change,
+            batches,
+            self.batches.reported_by(seat),
+        ]
     }
 }

@@ -133,7 +133,9 @@ impl Durable {
 
     /// Returns the sequence of the stable checkpoint, or 0 if there is none.
     pub fn stable_sequence(&self) -> Sequence {
-        self.stable.as_ref().map_or(Sequence(0), |c| c.vote.sequence)
+        self.stable
+            .as_ref()
+            .map_or(Sequence(0), |c| c.vote.sequence)
     }
 
     /// Returns the low water mark (h in PBFT section 4.3): the stable checkpoint or the epoch's base,
@@ -180,7 +182,12 @@ impl Durable {
                 self.prepared.forget(sequence);
                 self.committed.forget(sequence);
             }
-            Record::Epoch { set, base, ended, rejoins } => {
+            Record::Epoch {
+                set,
+                base,
+                ended,
+                rejoins,
+            } => {
                 if let Some(ended) = ended {
                     self.ended.insert(ended.vote.epoch, ended.clone());
                 }
@@ -214,17 +221,32 @@ impl Durable {
         let oldest = self.sets.iter().next().unwrap_or(&self.set);
         // Last checkpoints of epochs whose validator sets were pruned. The record needs a set, and any will
         // do.
-        let bare = self.ended.iter().filter(|(epoch, _)| epoch.0.saturating_add(1) < oldest.epoch().0);
-        let mut records: Vec<Record> =
-            bare.map(|(_, ended)| epoch(oldest, Sequence(0), Some(ended))).collect();
+        let bare = self
+            .ended
+            .iter()
+            .filter(|(epoch, _)| epoch.0.saturating_add(1) < oldest.epoch().0);
+        let mut records: Vec<Record> = bare
+            .map(|(_, ended)| epoch(oldest, Sequence(0), Some(ended)))
+            .collect();
         for set in self.sets.iter() {
-            let ended = set.epoch().0.checked_sub(1).and_then(|before| self.ended.get(&Epoch(before)));
-            let base = if *set == self.set { self.base } else { Sequence(0) };
+            let ended = set
+                .epoch()
+                .0
+                .checked_sub(1)
+                .and_then(|before| self.ended.get(&Epoch(before)));
+            let base = if *set == self.set {
+                self.base
+            } else {
+                Sequence(0)
+            };
             records.push(epoch(set, base, ended));
         }
         records.extend(self.stable.clone().map(Record::Stable));
         records.extend(self.new_view.clone().map(Record::Entered));
-        records.push(Record::View { epoch: self.set.epoch(), view: self.view });
+        records.push(Record::View {
+            epoch: self.set.epoch(),
+            view: self.view,
+        });
         let accepted = self.accepted.values().cloned();
         records.extend(accepted.map(|(proposal, vote)| Record::Accepted { proposal, vote }));
         let prepared = self.prepared.values().cloned();

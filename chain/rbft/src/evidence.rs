@@ -53,10 +53,20 @@ impl Evidence {
         set: &ValidatorSet,
         checker: &dyn Checker,
     ) -> Result<(), BadEvidence> {
-        let Self { seat, first, second } = self;
-        let place = |vote: Vote| Vote { digest: Digest([0; 32]), ..vote };
+        let Self {
+            seat,
+            first,
+            second,
+        } = self;
+        let place = |vote: Vote| Vote {
+            digest: Digest([0; 32]),
+            ..vote
+        };
         let one_seat = first.seat == *seat && second.seat == *seat;
-        if !one_seat || place(first.vote) != place(second.vote) || first.vote.digest == second.vote.digest {
+        if !one_seat
+            || place(first.vote) != place(second.vote)
+            || first.vote.digest == second.vote.digest
+        {
             return Err(BadEvidence::NoConflict);
         }
         first.verify(chain, set, checker)?;
@@ -76,10 +86,17 @@ mod tests {
     #[test]
     fn conflicting_votes_convict_only_their_signer() {
         let first = vote(VoteKind::Prepare);
-        let second = Vote { digest: Digest([1; 32]), ..first };
+        let second = Vote {
+            digest: Digest([1; 32]),
+            ..first
+        };
         let cast = |vote: Vote, seat: u16| vote.sign(&CHAIN, Seat(seat), &signer(seat));
         let check = |seat, first, second| {
-            let evidence = Evidence { seat: Seat(seat), first, second };
+            let evidence = Evidence {
+                seat: Seat(seat),
+                first,
+                second,
+            };
             assert_eq!(Evidence::decode(&evidence.encode()), Ok(evidence));
             evidence.verify(&CHAIN, &set(4), &Zip215)
         };
@@ -88,13 +105,39 @@ mod tests {
             (1, cast(first, 1), cast(first, 1)),
             (1, cast(first, 1), cast(second, 2)),
             (2, cast(first, 1), cast(second, 1)),
-            (1, cast(first, 1), cast(Vote { view: View(9), ..second }, 1)),
-            (1, cast(first, 1), cast(Vote { kind: VoteKind::Commit, ..second }, 1)),
+            (
+                1,
+                cast(first, 1),
+                cast(
+                    Vote {
+                        view: View(9),
+                        ..second
+                    },
+                    1,
+                ),
+            ),
+            (
+                1,
+                cast(first, 1),
+                cast(
+                    Vote {
+                        kind: VoteKind::Commit,
+                        ..second
+                    },
+                    1,
+                ),
+            ),
         ];
         for (seat, first, second) in harmless {
             assert_eq!(check(seat, first, second), Err(BadEvidence::NoConflict));
         }
-        let forged = SignedVote { seat: Seat(1), ..cast(second, 2) };
-        assert_eq!(check(1, cast(first, 1), forged), Err(BadVote::Signature(Seat(1)).into()));
+        let forged = SignedVote {
+            seat: Seat(1),
+            ..cast(second, 2)
+        };
+        assert_eq!(
+            check(1, cast(first, 1), forged),
+            Err(BadVote::Signature(Seat(1)).into())
+        );
     }
 }

@@ -81,7 +81,9 @@ impl Ord for Digest {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let first = |digest: &Self| digest.0.first_chunk().copied().map(u64::from_be_bytes);
-        first(self).cmp(&first(other)).then_with(|| self.0.cmp(&other.0))
+        first(self)
+            .cmp(&first(other))
+            .then_with(|| self.0.cmp(&other.0))
     }
 }
 

@@ -35,7 +35,11 @@ impl SetChange {
         keys: Vec<PublicKey>,
         rejoined: Vec<(PublicKey, Nonce)>,
     ) -> Result<Self, ValidatorSetError> {
-        Ok(Self { asked, set: ValidatorSet::new(Epoch(0), keys)?, rejoined })
+        Ok(Self {
+            asked,
+            set: ValidatorSet::new(Epoch(0), keys)?,
+            rejoined,
+        })
     }
 
     /// Returns the sequence of the block that requested the change.

@@ -60,7 +60,9 @@ pub use evidence::{BadEvidence, Evidence};
 pub use ids::{ChainId, Digest, Epoch, Nonce, Seat, Sequence, Time, View};
 pub use io::{Input, KnownBatch, Output, SetChange, To, ViewCause};
 pub use listed::{Proposed, SequenceMap};
-pub use message::{Committed, MAX_DIGESTS, MAX_PQC, Message, NewView, PqcEntry, Prepared, ViewChange};
+pub use message::{
+    Committed, MAX_DIGESTS, MAX_PQC, Message, NewView, PqcEntry, Prepared, ViewChange,
+};
 pub use outbox::Outbox;
 pub use outcome::NewViewPlan;
 pub use proposal::{Batch, MAX_BATCH_BYTES, Proposal};

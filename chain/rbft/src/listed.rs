@@ -15,7 +15,8 @@ pub(crate) struct Listed(BTreeSet<(Digest, Sequence)>);
 
 impl Listed {
     pub(crate) fn add(&mut self, proposal: &Proposal, at: Sequence) {
-        self.0.extend(proposal.batches.iter().map(|digest| (*digest, at)));
+        self.0
+            .extend(proposal.batches.iter().map(|digest| (*digest, at)));
     }
 
     pub(crate) fn remove(&mut self, proposal: &Proposal, at: Sequence) {
@@ -28,7 +29,8 @@ impl Listed {
     pub(crate) fn at(&self, digest: &Digest) -> impl Iterator<Item = Sequence> + '_ {
         let digest = *digest;
         let from = self.0.range((digest, Sequence(0))..);
-        from.take_while(move |(listed, _)| *listed == digest).map(|(_, sequence)| *sequence)
+        from.take_while(move |(listed, _)| *listed == digest)
+            .map(|(_, sequence)| *sequence)
     }
 
     pub(crate) fn lists(&self, digest: &Digest) -> bool {
@@ -69,7 +71,10 @@ pub struct SequenceMap<T> {
 
 impl<T> Default for SequenceMap<T> {
     fn default() -> Self {
-        Self { at: BTreeMap::new(), listed: Listed::default() }
+        Self {
+            at: BTreeMap::new(),
+            listed: Listed::default(),
+        }
     }
 }
 
@@ -90,7 +95,10 @@ impl<T: Proposed> SequenceMap<T> {
     }
 
     /// Iterates over the entries in `range` in order of sequence.
-    pub fn range(&self, range: impl RangeBounds<Sequence>) -> impl Iterator<Item = (&Sequence, &T)> {
+    pub fn range(
+        &self,
+        range: impl RangeBounds<Sequence>,
+    ) -> impl Iterator<Item = (&Sequence, &T)> {
         self.at.range(range)
     }
 
@@ -113,7 +121,9 @@ impl<T: Proposed> SequenceMap<T> {
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn recount(&self) -> bool {
         let mut listed = Listed::default();
-        self.at.iter().for_each(|(sequence, what)| listed.add(what.proposal(), *sequence));
+        self.at
+            .iter()
+            .for_each(|(sequence, what)| listed.add(what.proposal(), *sequence));
         listed == self.listed
     }
 
@@ -121,12 +131,15 @@ impl<T: Proposed> SequenceMap<T> {
     pub(crate) fn insert(&mut self, new: T) {
         let sequence = new.proposal().sequence;
         self.listed.add(new.proposal(), sequence);
-        let Some(old) = self.at.insert(sequence, new) else { return };
+        let Some(old) = self.at.insert(sequence, new) else {
+            return;
+        };
         let new = self.at.get(&sequence).map(Proposed::proposal);
         if new != Some(old.proposal()) {
             self.listed.remove(old.proposal(), sequence);
             // Restore the batches that both proposals list.
-            new.into_iter().for_each(|new| self.listed.add(new, sequence));
+            new.into_iter()
+                .for_each(|new| self.listed.add(new, sequence));
         }
     }
 

@@ -44,7 +44,9 @@ impl Outbox {
 
     /// Returns the next output if all records before it are durable.
     pub fn pop(&mut self) -> Option<Output> {
-        self.waiting.pop_front_if(|(after, _)| *after <= self.durable).map(|(_, output)| output)
+        self.waiting
+            .pop_front_if(|(after, _)| *after <= self.durable)
+            .map(|(_, output)| output)
     }
 
     /// Returns the number of queued outputs.
@@ -72,8 +74,14 @@ mod tests {
         let mut outbox = Outbox::default();
         let record = |n| Record::Archived(Sequence(n));
         let persist = |n| Output::Persist(record(n));
-        let records =
-            outbox.take(vec![drop_of(0), persist(1), persist(2), drop_of(1), persist(3), drop_of(2)]);
+        let records = outbox.take(vec![
+            drop_of(0),
+            persist(1),
+            persist(2),
+            drop_of(1),
+            persist(3),
+            drop_of(2),
+        ]);
         assert_eq!(records, [record(1), record(2), record(3)]);
         assert_eq!((outbox.pop(), outbox.pop()), (Some(drop_of(0)), None));
         outbox.synced(1);
@@ -83,6 +91,9 @@ mod tests {
         assert!(outbox.take(vec![drop_of(3)]).is_empty());
         assert_eq!(outbox.pop(), None, "the order stays");
         outbox.synced(1);
-        assert_eq!((outbox.pop(), outbox.pop(), outbox.len()), (Some(drop_of(2)), Some(drop_of(3)), 0));
+        assert_eq!(
+            (outbox.pop(), outbox.pop(), outbox.len()),
+            (Some(drop_of(2)), Some(drop_of(3)), 0)
+        );
     }
 }

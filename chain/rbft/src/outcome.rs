@@ -61,11 +61,22 @@ impl NewViewPlan {
         }
         let last = best.keys().next_back().copied().unwrap_or(from);
         let proposal = |sequence: Sequence| {
-            let found = best.get(&sequence).map(|(_, prepared)| prepared.proposal.clone());
-            (sequence, found.unwrap_or_else(|| Proposal::null(epoch, sequence)))
+            let found = best
+                .get(&sequence)
+                .map(|(_, prepared)| prepared.proposal.clone());
+            (
+                sequence,
+                found.unwrap_or_else(|| Proposal::null(epoch, sequence)),
+            )
         };
-        let proposals = (from.0..last.0).map(|n| proposal(Sequence(n).next())).collect();
-        Self { stable, from, proposals }
+        let proposals = (from.0..last.0)
+            .map(|n| proposal(Sequence(n).next()))
+            .collect();
+        Self {
+            stable,
+            from,
+            proposals,
+        }
     }
 }
 
@@ -78,7 +89,12 @@ mod tests {
     const EPOCH: Epoch = Epoch(3);
 
     fn proposal(sequence: u64, time_ms: u64) -> Proposal {
-        Proposal { epoch: EPOCH, sequence: Sequence(sequence), time_ms, batches: Vec::new() }
+        Proposal {
+            epoch: EPOCH,
+            sequence: Sequence(sequence),
+            time_ms,
+            batches: Vec::new(),
+        }
     }
 
     fn certificate(kind: VoteKind, view: u64, sequence: u64) -> Certificate {
@@ -89,7 +105,11 @@ mod tests {
             sequence: Sequence(sequence),
             digest: Digest([0; 32]),
         };
-        Certificate { vote, signers: Vec::new(), signatures: Vec::new() }
+        Certificate {
+            vote,
+            signers: Vec::new(),
+            signatures: Vec::new(),
+        }
     }
 
     fn change(seat: u16, stable: Option<u64>, prepared: &[(u64, u64, u64)]) -> ViewChange {
@@ -99,7 +119,14 @@ mod tests {
         });
         let stable = stable.map(|sequence| certificate(VoteKind::Checkpoint, 0, sequence));
         let prepared = prepared.collect();
-        ViewChange { epoch: EPOCH, view: View(9), stable, prepared, seat: Seat(seat), signature: [0; 64] }
+        ViewChange {
+            epoch: EPOCH,
+            view: View(9),
+            stable,
+            prepared,
+            seat: Seat(seat),
+            signature: [0; 64],
+        }
     }
 
     /// The highest checkpoint and the highest view win, and null proposals fill the gaps.
@@ -114,14 +141,27 @@ mod tests {
         assert_eq!(outcome.stable, changes[0].stable);
         assert_eq!(outcome.from, Sequence(10));
         let null = |n| Proposal::null(EPOCH, Sequence(n));
-        let wanted = [proposal(11, 1), proposal(12, 5), null(13), null(14), proposal(15, 3)];
+        let wanted = [
+            proposal(11, 1),
+            proposal(12, 5),
+            null(13),
+            null(14),
+            proposal(15, 3),
+        ];
         assert_eq!(outcome.proposals.into_values().collect::<Vec<_>>(), wanted);
     }
 
     #[test]
     fn a_view_of_a_new_epoch_begins_behind_its_base() {
-        let changes = [change(0, None, &[]), change(1, None, &[]), change(3, None, &[])];
+        let changes = [
+            change(0, None, &[]),
+            change(1, None, &[]),
+            change(3, None, &[]),
+        ];
         let outcome = NewViewPlan::of(EPOCH, Sequence(40), &changes);
-        assert_eq!((outcome.stable, outcome.from, outcome.proposals.len()), (None, Sequence(40), 0));
+        assert_eq!(
+            (outcome.stable, outcome.from, outcome.proposals.len()),
+            (None, Sequence(40), 0)
+        );
     }
 }

@@ -22,7 +22,11 @@ pub struct Batch {
 impl Batch {
     /// Creates and signs a batch.
     pub fn sign(chain: &ChainId, origin: PublicKey, payload: Vec<u8>, signer: &dyn Signer) -> Self {
-        let mut batch = Self { origin, payload, signature: [0; 64] };
+        let mut batch = Self {
+            origin,
+            payload,
+            signature: [0; 64],
+        };
         batch.signature = signer.sign(&Self::signing_bytes(chain, &batch.digest()));
         batch
     }
@@ -68,7 +72,12 @@ pub struct Proposal {
 impl Proposal {
     /// Returns PBFT's null request, which fills a gap found during a view change.
     pub fn null(epoch: Epoch, sequence: Sequence) -> Self {
-        Self { epoch, sequence, time_ms: 0, batches: Vec::new() }
+        Self {
+            epoch,
+            sequence,
+            time_ms: 0,
+            batches: Vec::new(),
+        }
     }
 
     /// Returns the digest: BLAKE3 over `wmall.rbftpropo1`, chain, epoch (u64), sequence (u64), time (u64),

@@ -14,7 +14,11 @@ pub struct QuorumError(pub u32);
 impl Quorum {
     /// Creates the thresholds for `replicas` replicas. Fails for fewer than 4.
     pub fn new(replicas: u32) -> Result<Self, QuorumError> {
-        if replicas < 4 { Err(QuorumError(replicas)) } else { Ok(Self { replicas }) }
+        if replicas < 4 {
+            Err(QuorumError(replicas))
+        } else {
+            Ok(Self { replicas })
+        }
     }
 
     /// Returns N, the number of replicas.

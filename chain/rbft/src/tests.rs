@@ -47,7 +47,10 @@ fn name(output: &Output) -> &'static str {
 impl Cluster {
     fn new() -> Self {
         let set = set(4);
-        let config = Config { checkpoint_interval: 1, ..Config::default() };
+        let config = Config {
+            checkpoint_interval: 1,
+            ..Config::default()
+        };
         let keys: Vec<PublicKey> = (0..4).map(|n| *set.key(Seat(n)).unwrap()).collect();
         let replica = |n: u16| {
             let own = (keys[usize::from(n)], Box::new(signer(n)) as Box<dyn Signer>);
@@ -57,7 +60,18 @@ impl Cluster {
         let sets = ValidatorSets::of(set.clone());
         let (told, executed) = (vec![Vec::new(); 4], vec![Vec::new(); 4]);
         let (batches, disks) = (BTreeMap::new(), vec![Durable::new(set); 4]);
-        Self { replicas, keys, sets, config, batches, told, executed, disks, now: 1000, hushed: false }
+        Self {
+            replicas,
+            keys,
+            sets,
+            config,
+            batches,
+            told,
+            executed,
+            disks,
+            now: 1000,
+            hushed: false,
+        }
     }
 
     /// Starts or restarts all replicas from their durable state.
@@ -74,7 +88,16 @@ impl Cluster {
         };
         let batches: Vec<KnownBatch> = self.batches.iter().map(known).collect();
         let secret = Nonce(self.now);
-        self.run((0..4).map(|n| (n, Input::Start { secret, change: None, batches: batches.clone() })));
+        self.run((0..4).map(|n| {
+            (
+                n,
+                Input::Start {
+                    secret,
+                    change: None,
+                    batches: batches.clone(),
+                },
+            )
+        }));
     }
 
     /// Delivers the inputs and all inputs that result from them, until none are left.
@@ -91,20 +114,36 @@ impl Cluster {
     fn perform(&mut self, at: usize, output: Output, queue: &mut VecDeque<(usize, Input)>) {
         let from = self.keys[at];
         let (to, message) = match output {
-            Output::Send { message: Message::Checkpoint { .. }, .. } if self.hushed => return,
+            Output::Send {
+                message: Message::Checkpoint { .. },
+                ..
+            } if self.hushed => return,
             Output::Send { to, message } => (to, message),
             Output::Persist(record) => return self.disks[at].apply(&record),
             Output::SendBatch { to, digest } => (to, Message::Batch(self.batches[&digest].clone())),
             Output::StoreBatch(digest, batch) => {
-                queue.push_back((at, Input::BatchStored { digest, done: false }));
+                queue.push_back((
+                    at,
+                    Input::BatchStored {
+                        digest,
+                        done: false,
+                    },
+                ));
                 self.batches.insert(batch.digest(), batch);
                 return;
             }
             Output::Execute(block) => {
                 let (sequence, state) = (block.proposal.sequence, block.proposal.digest(&CHAIN));
                 self.executed[at].push(state);
-                return queue
-                    .push_back((at, Input::Executed { sequence, state, change: None, done: Vec::new() }));
+                return queue.push_back((
+                    at,
+                    Input::Executed {
+                        sequence,
+                        state,
+                        change: None,
+                        done: Vec::new(),
+                    },
+                ));
             }
             _ => return,
         };
@@ -119,8 +158,13 @@ impl Cluster {
             max_batches: self.config.max_batches,
             window: self.config.window(),
         };
-        let verified = verify(rules, from, message).expect("correct replicas say nothing that is refused");
-        queue.extend(receivers.into_iter().map(|n| (n, Input::Message(verified.clone()))));
+        let verified =
+            verify(rules, from, message).expect("correct replicas say nothing that is refused");
+        queue.extend(
+            receivers
+                .into_iter()
+                .map(|n| (n, Input::Message(verified.clone()))),
+        );
     }
 }
 
@@ -131,7 +175,9 @@ fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
         cluster.config.checkpoint_interval = 10;
         cluster.start();
         for replica in &mut cluster.replicas {
-            requested.into_iter().for_each(|sequence| replica.request_checkpoint(sequence));
+            requested
+                .into_iter()
+                .for_each(|sequence| replica.request_checkpoint(sequence));
         }
         let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
         cluster.run([(2, Input::Submit(batch))]);
@@ -140,7 +186,12 @@ fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
                 cluster.now += 20;
                 cluster.run((0..4).map(|n| (n, Input::Tick)));
             }
-            assert!(cluster.replicas.iter().all(|r| r.executed().0 == height && r.stable().0 == height));
+            assert!(
+                cluster
+                    .replicas
+                    .iter()
+                    .all(|r| r.executed().0 == height && r.stable().0 == height)
+            );
             cluster.batches.clear();
             cluster.start();
         }
@@ -151,13 +202,28 @@ fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
 fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
     let mut cluster = Cluster::new();
     cluster.start();
-    assert!(cluster.replicas.iter().all(|r| r.takes_part() && r.doing() == "active"));
+    assert!(
+        cluster
+            .replicas
+            .iter()
+            .all(|r| r.takes_part() && r.doing() == "active")
+    );
     cluster.told.iter_mut().for_each(Vec::clear);
 
     let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
     cluster.run([(2, Input::Submit(batch))]);
-    assert!(cluster.executed.iter().all(|blocks| blocks.len() == 1 && *blocks == cluster.executed[0]));
-    assert!(cluster.replicas.iter().all(|r| (r.executed(), r.stable()) == (Sequence(1), Sequence(1))));
+    assert!(
+        cluster
+            .executed
+            .iter()
+            .all(|blocks| blocks.len() == 1 && *blocks == cluster.executed[0])
+    );
+    assert!(
+        cluster
+            .replicas
+            .iter()
+            .all(|r| (r.executed(), r.stable()) == (Sequence(1), Sequence(1)))
+    );
     let primary = [
         "store batch",
         "stored",
@@ -176,7 +242,10 @@ fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
         wanted[3] = "prepare";
         assert_eq!(cluster.told[backup], wanted);
     }
-    assert_eq!(cluster.told[2][..3], ["store batch", "send batch", "stored"]);
+    assert_eq!(
+        cluster.told[2][..3],
+        ["store batch", "send batch", "stored"]
+    );
     // The batch is dropped once its block is archived.
     cluster.told.iter_mut().for_each(Vec::clear);
     cluster.run((0..4).map(|n| (n, Input::Archived(Sequence(1)))));
@@ -191,7 +260,10 @@ fn an_idle_chain_goes_on_when_an_act_is_due() {
     cluster.start();
     let blocks = |cluster: &Cluster| cluster.executed.iter().map(Vec::len).collect::<Vec<_>>();
     let due = Time(cluster.now + 1_500);
-    cluster.replicas.iter_mut().for_each(|replica| replica.set_wake_at(Some(due)));
+    cluster
+        .replicas
+        .iter_mut()
+        .for_each(|replica| replica.set_wake_at(Some(due)));
     cluster.now = due.0 - 1;
     cluster.run((0..4).map(|n| (n, Input::Tick)));
     assert_eq!(blocks(&cluster), [0; 4]);
@@ -201,13 +273,23 @@ fn an_idle_chain_goes_on_when_an_act_is_due() {
 
     let until = due.0 + cluster.config.drift_ms + cluster.config.request_timeout_ms;
     while cluster.now < until {
-        assert!(cluster.replicas.iter().all(|replica| replica.view() == View(0)), "at {}", cluster.now);
+        assert!(
+            cluster
+                .replicas
+                .iter()
+                .all(|replica| replica.view() == View(0)),
+            "at {}",
+            cluster.now
+        );
         cluster.now += cluster.config.resend_ms;
         cluster.run((1..4).map(|n| (n, Input::Tick)));
     }
     cluster.now += cluster.config.resend_ms;
     cluster.run((1..4).map(|n| (n, Input::Tick)));
-    assert!(cluster.replicas[1].view() > View(0), "the primary is silent");
+    assert!(
+        cluster.replicas[1].view() > View(0),
+        "the primary is silent"
+    );
 }
 
 /// All replicas restart with a full window executed and no stable checkpoint. They do not vote during
@@ -222,7 +304,11 @@ fn a_full_window_becomes_stable_after_all_have_restarted() {
         cluster.run([(2, Input::Submit(batch))]);
     }
     let places = |cluster: &Cluster| -> Vec<(u64, u64)> {
-        cluster.replicas.iter().map(|r| (r.executed().0, r.stable().0)).collect()
+        cluster
+            .replicas
+            .iter()
+            .map(|r| (r.executed().0, r.stable().0))
+            .collect()
     };
     assert_eq!(places(&cluster), [(4, 0); 4], "the window is full");
     cluster.hushed = false;
@@ -234,17 +320,38 @@ fn a_full_window_becomes_stable_after_all_have_restarted() {
 
 /// Returns a freshly started replica with index 3 in a set of four, with no peers running.
 fn alone(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
-    let config = Config { checkpoint_interval: interval, ..Config::default() };
-    let own = (*durable.set.key(Seat(3)).unwrap(), Box::new(signer(3)) as Box<dyn Signer>);
+    let config = Config {
+        checkpoint_interval: interval,
+        ..Config::default()
+    };
+    let own = (
+        *durable.set.key(Seat(3)).unwrap(),
+        Box::new(signer(3)) as Box<dyn Signer>,
+    );
     let mut replica = Rbft::new(CHAIN, config, own, durable).unwrap();
-    replica.step(Time(1000), Input::Start { secret: Nonce(1), change, batches: Vec::new() });
+    replica.step(
+        Time(1000),
+        Input::Start {
+            secret: Nonce(1),
+            change,
+            batches: Vec::new(),
+        },
+    );
     replica
 }
 
 fn checkpoint(sequence: u64) -> Certificate {
     let (epoch, view, digest) = (set(4).epoch(), View(0), Digest([7; 32]));
-    let vote = Vote { epoch, kind: VoteKind::Checkpoint, view, sequence: Sequence(sequence), digest };
-    let votes: Vec<SignedVote> = (0..3).map(|n| vote.sign(&CHAIN, Seat(n), &signer(n))).collect();
+    let vote = Vote {
+        epoch,
+        kind: VoteKind::Checkpoint,
+        view,
+        sequence: Sequence(sequence),
+        digest,
+    };
+    let votes: Vec<SignedVote> = (0..3)
+        .map(|n| vote.sign(&CHAIN, Seat(n), &signer(n)))
+        .collect();
     Certificate::gather(3, 4, vote, &votes).unwrap()
 }
 
@@ -268,7 +375,10 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
         let vote = vote.sign(&CHAIN, Seat(0), &signer(0));
         replica.propose_handler().take(proposal, vote);
         replica.vote_handler().advance(Sequence(sequence));
-        std::mem::take(replica.member.outputs()).iter().map(name).collect::<Vec<_>>()
+        std::mem::take(replica.member.outputs())
+            .iter()
+            .map(name)
+            .collect::<Vec<_>>()
     };
     assert_eq!(proposed(3), [""; 0]);
     assert_eq!(proposed(4), [""; 0]);
@@ -282,14 +392,30 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
     let located = |replica: &mut Rbft, now: u64, at: u64| -> Vec<u64> {
-        let asked = replica.step(Time(now), Input::Tick).into_iter().find_map(|output| match output {
-            Output::Send { message: Message::RecoveryInit { nonce, .. }, .. } => Some(nonce),
-            _ => None,
-        });
+        let asked =
+            replica
+                .step(Time(now), Input::Tick)
+                .into_iter()
+                .find_map(|output| match output {
+                    Output::Send {
+                        message: Message::RecoveryInit { nonce, .. },
+                        ..
+                    } => Some(nonce),
+                    _ => None,
+                });
         let nonce = asked.unwrap_or_else(|| panic!("it asks nobody at {now}"));
         (0..2).for_each(|n| replica.located(keys[n], nonce, Some(checkpoint(at))));
-        let wanted = |output| if let Output::SyncState(c) = output { Some(c.vote.sequence.0) } else { None };
-        std::mem::take(replica.member.outputs()).into_iter().filter_map(wanted).collect()
+        let wanted = |output| {
+            if let Output::SyncState(c) = output {
+                Some(c.vote.sequence.0)
+            } else {
+                None
+            }
+        };
+        std::mem::take(replica.member.outputs())
+            .into_iter()
+            .filter_map(wanted)
+            .collect()
     };
     assert_eq!(located(&mut replica, 60_000, 4), [4]);
     assert_eq!(replica.doing(), "updating");
@@ -306,19 +432,40 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
     replica.member.outputs().clear();
     let certified = |replica: &mut Rbft, sequence: u64| {
         replica.certified(checkpoint(sequence));
-        std::mem::take(replica.member.outputs()).iter().map(name).collect::<Vec<_>>()
+        std::mem::take(replica.member.outputs())
+            .iter()
+            .map(name)
+            .collect::<Vec<_>>()
     };
-    assert_eq!(certified(&mut replica, 8), [""; 0], "its blocks are on their way");
+    assert_eq!(
+        certified(&mut replica, 8),
+        [""; 0],
+        "its blocks are on their way"
+    );
     assert_eq!(certified(&mut replica, 10), ["sync"]);
     assert_eq!(certified(&mut replica, 20), [""; 0], "one after the other");
-    let synced = Input::StateSynced { certificate: checkpoint(10), change: None, done: Vec::new() };
+    let synced = Input::StateSynced {
+        certificate: checkpoint(10),
+        change: None,
+        done: Vec::new(),
+    };
     let out = replica.step(Time(9), synced);
     let asked = |output: &Output| match output {
-        Output::Send { message: Message::FetchPqc { from, to }, .. } => Some((from.0, to.0)),
+        Output::Send {
+            message: Message::FetchPqc { from, to },
+            ..
+        } => Some((from.0, to.0)),
         _ => None,
     };
-    assert_eq!(out.iter().find_map(asked), Some((11, 18)), "the others have gone on");
-    assert!(out.iter().any(|output| name(output) == "sync"), "and out of the window again");
+    assert_eq!(
+        out.iter().find_map(asked),
+        Some((11, 18)),
+        "the others have gone on"
+    );
+    assert!(
+        out.iter().any(|output| name(output) == "sync"),
+        "and out of the window again"
+    );
 }
 
 /// No signature covers the archived height, so each replica may report only its own.
@@ -330,7 +477,11 @@ fn nobody_says_what_is_archived_for_another_one() {
     for seat in 0..3 {
         replica.take_checkpoint(&keys[2], vote(seat), Sequence(u64::MAX));
     }
-    assert_eq!(replica.agreed_archived(), Sequence(0), "one of them has said so, and it may lie");
+    assert_eq!(
+        replica.agreed_archived(),
+        Sequence(0),
+        "one of them has said so, and it may lie"
+    );
     replica.take_checkpoint(&keys[1], vote(1), Sequence(9));
     assert_eq!(replica.agreed_archived(), Sequence(9));
 }
@@ -343,7 +494,10 @@ fn interrupted_epoch_change_completes_at_startup() {
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
     let replica = alone(1, durable, Some(change));
-    assert_eq!((replica.epoch(), replica.member.durable().base), (Epoch(4), Sequence(4)));
+    assert_eq!(
+        (replica.epoch(), replica.member.durable().base),
+        (Epoch(4), Sequence(4))
+    );
 }
 
 /// The primary skips a sequence. No request timer covers it, and no later block can be executed.
@@ -353,13 +507,22 @@ fn gap_before_a_committed_block_triggers_view_change() {
     replica.recovery.end();
     let committed = |sequence: u64| {
         let proposal = Proposal::null(set(4).epoch(), Sequence(sequence));
-        Committed { proposal, certificate: checkpoint(sequence) }
+        Committed {
+            proposal,
+            certificate: checkpoint(sequence),
+        }
     };
     let ticks = |replica: &mut Rbft, from: u64| -> Vec<&'static str> {
         let times = (from..from + 10_000).step_by(500);
-        times.flat_map(|now| replica.step(Time(now), Input::Tick)).map(|o| name(&o)).collect()
+        times
+            .flat_map(|now| replica.step(Time(now), Input::Tick))
+            .map(|o| name(&o))
+            .collect()
     };
-    assert!(!ticks(&mut replica, 2_000).contains(&"view_change"), "there is nothing to wait for");
+    assert!(
+        !ticks(&mut replica, 2_000).contains(&"view_change"),
+        "there is nothing to wait for"
+    );
     replica.vote_handler().commit_block(committed(3));
     assert!(ticks(&mut replica, 20_000).contains(&"view_change"));
     assert_eq!(replica.execution.handed_out(), Sequence(0));
@@ -372,11 +535,21 @@ fn two_checkpoint_votes_for_different_states_are_shown() {
     let key = *set(4).key(Seat(1)).unwrap();
     let vote = checkpoint(2).vote;
     for digest in [Digest([7; 32]), Digest([7; 32]), Digest([8; 32])] {
-        assert!(replica.member.outputs().is_empty(), "once is no equivocation");
-        replica.take_checkpoint(&key, Vote { digest, ..vote }.sign(&CHAIN, Seat(1), &signer(1)), Sequence(0));
+        assert!(
+            replica.member.outputs().is_empty(),
+            "once is no equivocation"
+        );
+        replica.take_checkpoint(
+            &key,
+            Vote { digest, ..vote }.sign(&CHAIN, Seat(1), &signer(1)),
+            Sequence(0),
+        );
     }
-    let shown =
-        replica.member.outputs().iter().any(|o| matches!(o, Output::Evidence(e) if e.seat == Seat(1)));
+    let shown = replica
+        .member
+        .outputs()
+        .iter()
+        .any(|o| matches!(o, Output::Evidence(e) if e.seat == Seat(1)));
     assert!(shown, "{:?}", replica.member.outputs());
 }
 
@@ -400,13 +573,31 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
         if replica.batch_handler().forward_overdue(Time(now + 2_000)) == Overdue::PassedOver {
             replica.change_view(replica.view().next(), ViewCause::Standstill);
         }
-        let to = |output: &Output| if let Output::SendBatch { to, .. } = output { Some(*to) } else { None };
-        (replica.member.outputs().iter().filter_map(to).collect::<Vec<_>>(), replica.view().0)
+        let to = |output: &Output| {
+            if let Output::SendBatch { to, .. } = output {
+                Some(*to)
+            } else {
+                None
+            }
+        };
+        (
+            replica
+                .member
+                .outputs()
+                .iter()
+                .filter_map(to)
+                .collect::<Vec<_>>(),
+            replica.view().0,
+        )
     };
     // Forwarded at the first timeout, and again at the second because no quorum has it.
     let lack = [0, 2].map(|n| To::One(keys[n])).to_vec();
     assert_eq!(tick(&mut replica), (lack.clone(), 0));
-    assert_eq!(tick(&mut replica), (lack, 0), "two have it, and one of them may lie");
+    assert_eq!(
+        tick(&mut replica),
+        (lack, 0),
+        "two have it, and one of them may lie"
+    );
     replica.batches.report(Seat(2), &[digest], 9);
     assert_eq!(tick(&mut replica), (vec![], 1), "three do");
 }
@@ -419,8 +610,14 @@ fn starting_replica_does_not_vote_until_a_quorum_responds() {
     replica.certified(checkpoint(4));
     for now in (2_000..60_000).step_by(500) {
         let out = replica.step(Time(now), Input::Tick);
-        assert!(!out.iter().any(|o| matches!(o, Output::SyncState(_))), "it asks on");
-        assert_eq!((replica.doing(), replica.takes_part()), ("negotiating", false));
+        assert!(
+            !out.iter().any(|o| matches!(o, Output::SyncState(_))),
+            "it asks on"
+        );
+        assert_eq!(
+            (replica.doing(), replica.takes_part()),
+            ("negotiating", false)
+        );
     }
 }
 
@@ -442,29 +639,55 @@ fn replica_that_missed_a_new_view_receives_it() {
     replica.recovery.end();
     let out = replica.step(Time(60_000), Input::Tick);
     let asked = out.into_iter().find_map(|output| match output {
-        Output::Send { message: Message::Negotiate { nonce, view, .. }, .. } => Some((nonce, view)),
+        Output::Send {
+            message: Message::Negotiate { nonce, view, .. },
+            ..
+        } => Some((nonce, view)),
         _ => None,
     });
     let (nonce, view) = asked.expect("it asks");
     assert_eq!(view, View(1), "what it is in it knows");
     let (epoch, view, signature) = (set(4).epoch(), View(2), [0; 64]);
-    let new_view = NewView { epoch, view, changes: Vec::new(), signature };
+    let new_view = NewView {
+        epoch,
+        view,
+        changes: Vec::new(),
+        signature,
+    };
     let mut answered = |nonce| {
-        let newest = replica.recovery_handler().negotiated(keys[0], nonce, epoch, Some(new_view.clone()));
-        newest.into_iter().for_each(|newest| replica.take_new_view(newest));
+        let newest =
+            replica
+                .recovery_handler()
+                .negotiated(keys[0], nonce, epoch, Some(new_view.clone()));
+        newest
+            .into_iter()
+            .for_each(|newest| replica.take_new_view(newest));
         (replica.view(), replica.present.is_active())
     };
-    assert_eq!(answered(Nonce(nonce.0 ^ 1)), (View(0), true), "that was no answer to it");
+    assert_eq!(
+        answered(Nonce(nonce.0 ^ 1)),
+        (View(0), true),
+        "that was no answer to it"
+    );
     assert_eq!(answered(nonce), (View(2), true));
     // It passes the `NewView` on to peers that lack it.
     replica.member.outputs().clear();
     for (view, told) in [(2, true), (3, false)] {
-        replica.answer_handler(keys[1]).view(Nonce(7), epoch, View(view));
+        replica
+            .answer_handler(keys[1])
+            .view(Nonce(7), epoch, View(view));
         let wanted = told.then(|| new_view.clone());
-        let answer = Message::Negotiated { nonce: Nonce(7), epoch, new_view: wanted };
+        let answer = Message::Negotiated {
+            nonce: Nonce(7),
+            epoch,
+            new_view: wanted,
+        };
         assert_eq!(
             replica.member.outputs().pop(),
-            Some(Output::Send { to: To::One(keys[1]), message: answer })
+            Some(Output::Send {
+                to: To::One(keys[1]),
+                message: answer
+            })
         );
     }
 }
@@ -477,19 +700,35 @@ fn already_executed_batch_is_dropped_on_arrival() {
     let batch = |n: u8| Batch::sign(&CHAIN, key, vec![n], &signer(1));
     let digests = [batch(0).digest(), batch(1).digest()];
     for (n, done) in [(0, true), (1, false)] {
-        replica.batch_handler().take(key, batch(n).digest(), batch(n));
+        replica
+            .batch_handler()
+            .take(key, batch(n).digest(), batch(n));
         replica.batch_handler().store(digests[usize::from(n)], done);
     }
-    assert_eq!(replica.batches.waiting().copied().collect::<Vec<_>>(), [digests[1]]);
+    assert_eq!(
+        replica.batches.waiting().copied().collect::<Vec<_>>(),
+        [digests[1]]
+    );
     assert!(
-        replica.member.outputs().contains(&Output::DropBatch(digests[0])),
+        replica
+            .member
+            .outputs()
+            .contains(&Output::DropBatch(digests[0])),
         "nothing makes room for more of them"
     );
     assert!(!replica.batches.knows(&digests[0]));
     // A batch that was removed while it was being written is dropped too.
     replica.member.outputs().clear();
     replica.batch_handler().store(Digest([9; 32]), false);
-    assert_eq!(replica.member.outputs().iter().map(name).collect::<Vec<_>>(), ["drop batch"]);
+    assert_eq!(
+        replica
+            .member
+            .outputs()
+            .iter()
+            .map(name)
+            .collect::<Vec<_>>(),
+        ["drop batch"]
+    );
 }
 
 /// Keys are free to generate, so a peer outside the validator set must not be able to consume memory.
@@ -499,8 +738,14 @@ fn batches_of_strangers_leave_nothing_behind() {
     let before = replica.size();
     for n in 0..50u8 {
         let stranger = [n; 32];
-        let batch = Batch { origin: stranger, payload: vec![n], signature: [0; 64] };
-        replica.batch_handler().take(stranger, batch.digest(), batch);
+        let batch = Batch {
+            origin: stranger,
+            payload: vec![n],
+            signature: [0; 64],
+        };
+        replica
+            .batch_handler()
+            .take(stranger, batch.digest(), batch);
     }
     assert_eq!(replica.size(), before);
 }
@@ -519,7 +764,14 @@ fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
     let (view, prepared, signature) = (View(1), Vec::new(), [0; 64]);
     let change = |sequence: u64| {
         let (stable, prepared) = (Some(checkpoint(sequence)), prepared.clone());
-        ViewChange { epoch: Epoch(4), view, stable, prepared, seat: Seat(0), signature }
+        ViewChange {
+            epoch: Epoch(4),
+            view,
+            stable,
+            prepared,
+            seat: Seat(0),
+            signature,
+        }
     };
     replica.take_view_change(&key, change(400));
     assert_eq!(replica.present.changes().len(), 0);

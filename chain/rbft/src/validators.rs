@@ -34,7 +34,10 @@ pub struct ValidatorSet {
 }
 
 impl Encode for ValidatorSet {
-    fn encode<E: bincode::enc::Encoder>(&self, encoder: &mut E) -> Result<(), bincode::error::EncodeError> {
+    fn encode<E: bincode::enc::Encoder>(
+        &self,
+        encoder: &mut E,
+    ) -> Result<(), bincode::error::EncodeError> {
         self.epoch.encode(encoder)?;
         self.keys.encode(encoder)
     }
@@ -64,7 +67,11 @@ impl ValidatorSet {
         if let Some(seat) = keys.iter().position(|key| !seen.insert(key)) {
             return Err(ValidatorSetError::Twice(Seat(seat as u16)));
         }
-        Ok(Self { epoch, quorum, keys })
+        Ok(Self {
+            epoch,
+            quorum,
+            keys,
+        })
     }
 
     /// Returns the same validators with another epoch number.
@@ -109,7 +116,10 @@ impl ValidatorSet {
 
     /// Returns the index of the validator with this key, if it is in the set.
     pub fn seat_of(&self, key: &PublicKey) -> Option<Seat> {
-        self.keys.iter().position(|k| k == key).map(|seat| Seat(seat as u16))
+        self.keys
+            .iter()
+            .position(|k| k == key)
+            .map(|seat| Seat(seat as u16))
     }
 
     /// Returns the primary of a view: `view mod N` (PBFT section 4).
@@ -149,7 +159,9 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn keys(count: u16) -> Vec<PublicKey> {
-        (0..count).map(|seat| VerificationKey::from(&signing_key(seat)).into()).collect()
+        (0..count)
+            .map(|seat| VerificationKey::from(&signing_key(seat)).into())
+            .collect()
     }
 
     pub(crate) fn set(count: u16) -> ValidatorSet {
@@ -159,7 +171,10 @@ pub(crate) mod tests {
     #[test]
     fn primaries_take_turns_and_a_set_has_one_name() {
         let four = set(4);
-        assert_eq!((0..6).map(|v| four.primary(View(v)).0).collect::<Vec<_>>(), [0, 1, 2, 3, 0, 1]);
+        assert_eq!(
+            (0..6).map(|v| four.primary(View(v)).0).collect::<Vec<_>>(),
+            [0, 1, 2, 3, 0, 1]
+        );
         assert_eq!(four.primary(View(u64::MAX)), Seat(3));
         assert_eq!(four.seat_of(four.key(Seat(2)).unwrap()), Some(Seat(2)));
         let other = ValidatorSet::new(Epoch(4), keys(4)).unwrap();
@@ -167,18 +182,33 @@ pub(crate) mod tests {
         turned.swap(0, 1);
         let turned = ValidatorSet::new(Epoch(3), turned).unwrap();
         assert_eq!(
-            BTreeSet::from([four.digest(), other.digest(), turned.digest(), set(5).digest()]).len(),
+            BTreeSet::from([
+                four.digest(),
+                other.digest(),
+                turned.digest(),
+                set(5).digest()
+            ])
+            .len(),
             4
         );
     }
 
     #[test]
     fn invalid_validator_set_is_rejected() {
-        assert_eq!(ValidatorSet::new(Epoch(0), keys(3)), Err(ValidatorSetError::Quorum(QuorumError(3))));
+        assert_eq!(
+            ValidatorSet::new(Epoch(0), keys(3)),
+            Err(ValidatorSetError::Quorum(QuorumError(3)))
+        );
         let mut twice = keys(4);
         twice[3] = twice[0];
-        assert_eq!(ValidatorSet::new(Epoch(0), twice), Err(ValidatorSetError::Twice(Seat(3))));
+        assert_eq!(
+            ValidatorSet::new(Epoch(0), twice),
+            Err(ValidatorSetError::Twice(Seat(3)))
+        );
         let many = vec![[0u8; 32]; MAX_VALIDATORS + 1];
-        assert_eq!(ValidatorSet::new(Epoch(0), many), Err(ValidatorSetError::TooMany(MAX_VALIDATORS + 1)));
+        assert_eq!(
+            ValidatorSet::new(Epoch(0), many),
+            Err(ValidatorSetError::TooMany(MAX_VALIDATORS + 1))
+        );
     }
 }

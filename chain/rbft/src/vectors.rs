@@ -15,7 +15,9 @@ const FORMATS: &str = include_str!("../../../docs/formats.md");
 
 /// Returns the test vector in the table row that starts with `row`.
 fn pinned(row: &str) -> &'static str {
-    let line = FORMATS.lines().find(|line| line.starts_with(&format!("| {row}")));
+    let line = FORMATS
+        .lines()
+        .find(|line| line.starts_with(&format!("| {row}")));
     let line = line.unwrap_or_else(|| panic!("docs/formats.md has no row {row:?}"));
     line.rsplit('`').nth(1).unwrap_or_default()
 }
@@ -26,12 +28,23 @@ fn hash(bytes: &[u8]) -> String {
 
 /// Returns a certificate with dummy signatures. Only its vote is covered by an enclosing signature.
 fn of(vote: Vote) -> Certificate {
-    Certificate { vote, signers: vec![7], signatures: vec![[0; 64]; 3] }
+    Certificate {
+        vote,
+        signers: vec![7],
+        signatures: vec![[0; 64]; 3],
+    }
 }
 
 fn view_change(seat: u16, stable: Option<Certificate>, prepared: Vec<Prepared>) -> ViewChange {
     let (epoch, view) = (Epoch(3), View(6));
-    ViewChange { epoch, view, stable, prepared, seat: Seat(seat), signature: [0; 64] }
+    ViewChange {
+        epoch,
+        view,
+        stable,
+        prepared,
+        seat: Seat(seat),
+        signature: [0; 64],
+    }
 }
 
 #[test]
@@ -48,11 +61,26 @@ fn votes_are_signed_as_the_formats_say() {
 #[test]
 fn proposals_batches_and_sets_have_the_names_that_the_formats_say() {
     let batches = vec![Digest([1; 32]), Digest([2; 32])];
-    let proposal = Proposal { epoch: Epoch(3), sequence: Sequence(70), time_ms: 1234, batches };
-    assert_eq!(proposal.digest(&CHAIN).to_string(), pinned("proposal: epoch 3"));
-    let batch = Batch { origin: [4; 32], payload: b"payload".to_vec(), signature: [0; 64] };
+    let proposal = Proposal {
+        epoch: Epoch(3),
+        sequence: Sequence(70),
+        time_ms: 1234,
+        batches,
+    };
+    assert_eq!(
+        proposal.digest(&CHAIN).to_string(),
+        pinned("proposal: epoch 3")
+    );
+    let batch = Batch {
+        origin: [4; 32],
+        payload: b"payload".to_vec(),
+        signature: [0; 64],
+    };
     assert_eq!(batch.digest().to_string(), pinned("batch: origin"));
-    assert_eq!(hash(&Batch::signing_bytes(&CHAIN, &batch.digest())), pinned("signed bytes of that batch"));
+    assert_eq!(
+        hash(&Batch::signing_bytes(&CHAIN, &batch.digest())),
+        pinned("signed bytes of that batch")
+    );
     let set = ValidatorSet::new(Epoch(3), (1..=4).map(|n| [n; 32]).collect()).unwrap();
     assert_eq!(set.digest().to_string(), pinned("validator set: epoch"));
 }
@@ -67,37 +95,92 @@ fn views_are_changed_as_the_formats_say() {
     let (epoch, sequence) = (Epoch(3), Sequence(71));
     let prepared = Prepared {
         proposal: Proposal::null(epoch, sequence),
-        certificate: of(Vote { sequence, ..vote(VoteKind::Prepare) }),
+        certificate: of(Vote {
+            sequence,
+            ..vote(VoteKind::Prepare)
+        }),
     };
     let full = view_change(2, Some(of(vote(VoteKind::Checkpoint))), vec![prepared]);
-    assert_eq!(hash(&full.signing_bytes(&CHAIN)), pinned("signed bytes of a view change with"));
-    let changes = vec![view_change(0, None, Vec::new()), view_change(1, None, Vec::new()), full];
-    let new_view = NewView { epoch, view: View(6), changes, signature: [0; 64] };
-    assert_eq!(hash(&new_view.signing_bytes(&CHAIN)), pinned("signed bytes of a new view"));
+    assert_eq!(
+        hash(&full.signing_bytes(&CHAIN)),
+        pinned("signed bytes of a view change with")
+    );
+    let changes = vec![
+        view_change(0, None, Vec::new()),
+        view_change(1, None, Vec::new()),
+        full,
+    ];
+    let new_view = NewView {
+        epoch,
+        view: View(6),
+        changes,
+        signature: [0; 64],
+    };
+    assert_eq!(
+        hash(&new_view.signing_bytes(&CHAIN)),
+        pinned("signed bytes of a new view")
+    );
 }
 
 #[test]
 fn records_and_evidence_have_the_bytes_that_the_formats_say() {
     let (epoch, view, sequence, signature) = (Epoch(3), View(6), Sequence(70), [0; 64]);
     let [prepare, commit, checkpoint] = VoteKind::ALL.map(vote);
-    let cast = |vote| SignedVote { vote, seat: Seat(2), signature };
-    let proposal =
-        Proposal { epoch, sequence, time_ms: 1234, batches: vec![Digest([1; 32]), Digest([2; 32])] };
-    let prepared = Prepared { proposal: proposal.clone(), certificate: of(prepare) };
+    let cast = |vote| SignedVote {
+        vote,
+        seat: Seat(2),
+        signature,
+    };
+    let proposal = Proposal {
+        epoch,
+        sequence,
+        time_ms: 1234,
+        batches: vec![Digest([1; 32]), Digest([2; 32])],
+    };
+    let prepared = Prepared {
+        proposal: proposal.clone(),
+        certificate: of(prepare),
+    };
     let changes = vec![view_change(2, Some(of(checkpoint)), vec![prepared.clone()])];
     let set = ValidatorSet::new(epoch, (1..=4).map(|n| [n; 32]).collect()).unwrap();
     let records = [
         Record::View { epoch, view },
-        Record::Entered(NewView { epoch, view, changes, signature }),
-        Record::Accepted { proposal: proposal.clone(), vote: cast(prepare) },
-        Record::Prepared { prepared, vote: cast(commit) },
-        Record::Committed(Committed { proposal, certificate: of(commit) }),
+        Record::Entered(NewView {
+            epoch,
+            view,
+            changes,
+            signature,
+        }),
+        Record::Accepted {
+            proposal: proposal.clone(),
+            vote: cast(prepare),
+        },
+        Record::Prepared {
+            prepared,
+            vote: cast(commit),
+        },
+        Record::Committed(Committed {
+            proposal,
+            certificate: of(commit),
+        }),
         Record::Stable(of(checkpoint)),
-        Record::Epoch { set, base: sequence, ended: Some(of(checkpoint)), rejoins: true },
+        Record::Epoch {
+            set,
+            base: sequence,
+            ended: Some(of(checkpoint)),
+            rejoins: true,
+        },
         Record::Amnesia(Nonce(7)),
         Record::Archived(sequence),
     ];
-    assert_eq!(hash(&records.map(|record| record.encode()).concat()), pinned("a record of each kind"));
-    let evidence = Evidence { seat: Seat(2), first: cast(prepare), second: cast(commit) };
+    assert_eq!(
+        hash(&records.map(|record| record.encode()).concat()),
+        pinned("a record of each kind")
+    );
+    let evidence = Evidence {
+        seat: Seat(2),
+        first: cast(prepare),
+        second: cast(commit),
+    };
     assert_eq!(hash(&evidence.encode()), pinned("evidence: seat 2"));
 }

@@ -33,7 +33,9 @@ impl Verified {
 
     /// Returns the digest and the batch, if the message is a batch.
     pub fn batch(&self) -> Option<(Digest, &Batch)> {
-        let Message::Batch(batch) = &self.message else { return None };
+        let Message::Batch(batch) = &self.message else {
+            return None;
+        };
         Some((self.digest?, batch))
     }
 
@@ -88,7 +90,9 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
     let mut digest = None;
     match &message {
         Message::Batch(batch) => digest = Some(rules.batch(batch)?),
-        Message::Stored(digests) | Message::FetchBatches(digests) if digests.len() > MAX_DIGESTS => {
+        Message::Stored(digests) | Message::FetchBatches(digests)
+            if digests.len() > MAX_DIGESTS =>
+        {
             return Err(Rejected::Malformed("too many batch digests"));
         }
         Message::PrePrepare { proposal, vote } => {
@@ -98,14 +102,23 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
         Message::Commit(vote) => rules.vote(vote, VoteKind::Commit)?,
         Message::Checkpoint { vote, .. } => rules.vote(vote, VoteKind::Checkpoint)?,
         Message::ViewChange(change) => rules.view_change(change)?,
-        Message::NewView(new_view) | Message::Negotiated { new_view: Some(new_view), .. } => {
+        Message::NewView(new_view)
+        | Message::Negotiated {
+            new_view: Some(new_view),
+            ..
+        } => {
             rules.new_view(new_view)?;
         }
-        Message::Recovery { stable: Some(stable), .. } => {
+        Message::Recovery {
+            stable: Some(stable),
+            ..
+        } => {
             rules.certificate(stable, VoteKind::Checkpoint)?;
         }
         Message::Pqc(entries) if entries.len() > MAX_PQC => {
-            return Err(Rejected::Malformed("too many entries in a recovery response"));
+            return Err(Rejected::Malformed(
+                "too many entries in a recovery response",
+            ));
         }
         Message::Pqc(entries) => entries.iter().try_for_each(|entry| rules.entry(entry))?,
         Message::Archived { epoch, .. } => {
@@ -119,7 +132,11 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
         | Message::Recovery { stable: None, .. }
         | Message::FetchPqc { .. } => {}
     }
-    Ok(Verified { from, message, digest })
+    Ok(Verified {
+        from,
+        message,
+        digest,
+    })
 }
 
 impl Rules<'_> {
@@ -183,7 +200,10 @@ impl Rules<'_> {
     fn view_change(&self, change: &ViewChange) -> Result<(), Rejected> {
         let set = self.set(change.epoch)?;
         let key = set.key(change.seat).ok_or(BadVote::Seat(change.seat))?;
-        if !self.checker.check(key, &change.signing_bytes(self.chain), &change.signature) {
+        if !self
+            .checker
+            .check(key, &change.signing_bytes(self.chain), &change.signature)
+        {
             return Err(Rejected::Signature("view change"));
         }
         if let Some(stable) = &change.stable {
@@ -191,7 +211,9 @@ impl Rules<'_> {
         }
         let stable = change.stable.as_ref().map(|c| c.vote);
         if stable.is_some_and(|vote| vote.epoch > change.epoch) {
-            return Err(Rejected::Malformed("a view change has a checkpoint from a later epoch"));
+            return Err(Rejected::Malformed(
+                "a view change has a checkpoint from a later epoch",
+            ));
         }
         // Without a checkpoint the epoch's base is unknown here. The state machine checks the window against
         // its own base.
@@ -205,11 +227,15 @@ impl Rules<'_> {
                 ));
             }
             if last.is_some_and(|last| vote.sequence <= last) {
-                return Err(Rejected::Malformed("a view change has prepared proposals out of order"));
+                return Err(Rejected::Malformed(
+                    "a view change has prepared proposals out of order",
+                ));
             }
             let low: Sequence = *first.get_or_insert(from.unwrap_or(vote.sequence));
             if vote.sequence > low.plus(self.window) {
-                return Err(Rejected::Malformed("a view change has a prepared proposal beyond the window"));
+                return Err(Rejected::Malformed(
+                    "a view change has a prepared proposal beyond the window",
+                ));
             }
             last = Some(vote.sequence);
             self.prepared(prepared)?;
@@ -221,10 +247,16 @@ impl Rules<'_> {
         let set = self.set(new_view.epoch)?;
         let primary = set.primary(new_view.view);
         let key = set.key(primary).ok_or(BadVote::Seat(primary))?;
-        if !self.checker.check(key, &new_view.signing_bytes(self.chain), &new_view.signature) {
+        if !self.checker.check(
+            key,
+            &new_view.signing_bytes(self.chain),
+            &new_view.signature,
+        ) {
             return Err(Rejected::Signature("new view"));
         }
-        if new_view.changes.len() != set.quorum() || !new_view.changes.is_sorted_by(|a, b| a.seat < b.seat) {
+        if new_view.changes.len() != set.quorum()
+            || !new_view.changes.is_sorted_by(|a, b| a.seat < b.seat)
+        {
             return Err(Rejected::Malformed(
                 "a new view needs exactly a quorum of view changes, from distinct validators in order",
             ));
@@ -242,7 +274,9 @@ impl Rules<'_> {
 
     fn entry(&self, entry: &PqcEntry) -> Result<(), Rejected> {
         if entry.votes.len() > 2 {
-            return Err(Rejected::Malformed("a recovery entry has more than two votes"));
+            return Err(Rejected::Malformed(
+                "a recovery entry has more than two votes",
+            ));
         }
         if let Some(committed) = &entry.committed {
             self.about(&committed.vote, &entry.proposal)?;
@@ -253,7 +287,11 @@ impl Rules<'_> {
         }
         for vote in &entry.votes {
             self.about(&vote.vote, &entry.proposal)?;
-            let kind = if vote.vote.kind == VoteKind::Commit { VoteKind::Commit } else { VoteKind::Prepare };
+            let kind = if vote.vote.kind == VoteKind::Commit {
+                VoteKind::Commit
+            } else {
+                VoteKind::Prepare
+            };
             self.vote(vote, kind)?;
         }
         Ok(())

@@ -104,13 +104,20 @@ impl Vote {
 
     /// Signs the vote as the validator with index `seat`.
     pub fn sign(self, chain: &ChainId, seat: Seat, signer: &dyn Signer) -> SignedVote {
-        SignedVote { vote: self, seat, signature: signer.sign(&self.signing_bytes(chain)) }
+        SignedVote {
+            vote: self,
+            seat,
+            signature: signer.sign(&self.signing_bytes(chain)),
+        }
     }
 
     /// Checks the epoch and the view, but no signature.
     pub(crate) fn check_form(&self, set: &ValidatorSet) -> Result<(), BadVote> {
         if self.epoch != set.epoch() {
-            return Err(BadVote::Epoch { found: self.epoch, wanted: set.epoch() });
+            return Err(BadVote::Epoch {
+                found: self.epoch,
+                wanted: set.epoch(),
+            });
         }
         if self.kind == VoteKind::Checkpoint && self.view != View(0) {
             return Err(BadVote::View);
@@ -121,7 +128,12 @@ impl Vote {
 
 impl SignedVote {
     /// Verifies that a member of `set` signed this vote.
-    pub fn verify(&self, chain: &ChainId, set: &ValidatorSet, checker: &dyn Checker) -> Result<(), BadVote> {
+    pub fn verify(
+        &self,
+        chain: &ChainId,
+        set: &ValidatorSet,
+        checker: &dyn Checker,
+    ) -> Result<(), BadVote> {
         self.vote.check_form(set)?;
         let key = set.key(self.seat).ok_or(BadVote::Seat(self.seat))?;
         if checker.check(key, &self.vote.signing_bytes(chain), &self.signature) {
@@ -141,8 +153,18 @@ pub(crate) mod tests {
     pub(crate) const CHAIN: ChainId = ChainId(Digest([9; 32]));
 
     pub(crate) fn vote(kind: VoteKind) -> Vote {
-        let view = if kind == VoteKind::Checkpoint { View(0) } else { View(5) };
-        Vote { epoch: Epoch(3), kind, view, sequence: Sequence(70), digest: Digest([8; 32]) }
+        let view = if kind == VoteKind::Checkpoint {
+            View(0)
+        } else {
+            View(5)
+        };
+        Vote {
+            epoch: Epoch(3),
+            kind,
+            view,
+            sequence: Sequence(70),
+            digest: Digest([8; 32]),
+        }
     }
 
     #[test]
@@ -152,7 +174,10 @@ pub(crate) mod tests {
             let signed = vote(kind).sign(&CHAIN, Seat(2), &signer(2));
             let judge = |signed: &SignedVote, chain| signed.verify(&chain, &set, &Zip215);
             assert_eq!(judge(&signed, CHAIN), Ok(()));
-            assert_eq!(judge(&signed, ChainId(Digest([1; 32]))), Err(BadVote::Signature(Seat(2))));
+            assert_eq!(
+                judge(&signed, ChainId(Digest([1; 32]))),
+                Err(BadVote::Signature(Seat(2)))
+            );
             let changes: [fn(&mut SignedVote); 5] = [
                 |s| s.vote.sequence.0 += 1,
                 |s| s.vote.digest.0[31] ^= 1,
@@ -169,12 +194,18 @@ pub(crate) mod tests {
             for change in changes {
                 let mut forged = signed;
                 change(&mut forged);
-                assert!(matches!(judge(&forged, CHAIN), Err(BadVote::Signature(_))), "{forged:?}");
+                assert!(
+                    matches!(judge(&forged, CHAIN), Err(BadVote::Signature(_))),
+                    "{forged:?}"
+                );
             }
             let mut viewed = signed;
             viewed.vote.view.0 += 1;
-            let wanted =
-                if kind == VoteKind::Checkpoint { BadVote::View } else { BadVote::Signature(Seat(2)) };
+            let wanted = if kind == VoteKind::Checkpoint {
+                BadVote::View
+            } else {
+                BadVote::Signature(Seat(2))
+            };
             assert_eq!(judge(&viewed, CHAIN), Err(wanted));
         }
     }
@@ -183,9 +214,19 @@ pub(crate) mod tests {
     fn strangers_and_other_epochs_do_not_count() {
         let set = set(4);
         let signed = vote(VoteKind::Commit).sign(&CHAIN, Seat(4), &signer(4));
-        assert_eq!(signed.verify(&CHAIN, &set, &Zip215), Err(BadVote::Seat(Seat(4))));
-        let late = Vote { epoch: Epoch(4), ..vote(VoteKind::Commit) }.sign(&CHAIN, Seat(1), &signer(1));
-        let wanted = BadVote::Epoch { found: Epoch(4), wanted: Epoch(3) };
+        assert_eq!(
+            signed.verify(&CHAIN, &set, &Zip215),
+            Err(BadVote::Seat(Seat(4)))
+        );
+        let late = Vote {
+            epoch: Epoch(4),
+            ..vote(VoteKind::Commit)
+        }
+        .sign(&CHAIN, Seat(1), &signer(1));
+        let wanted = BadVote::Epoch {
+            found: Epoch(4),
+            wanted: Epoch(3),
+        };
         assert_eq!(late.verify(&CHAIN, &set, &Zip215), Err(wanted));
     }
 }

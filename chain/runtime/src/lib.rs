@@ -30,11 +30,13 @@ pub use framework::registry::{
 };
 pub use framework::views::{
     accounts, check, cosigner_of, decode_act, decode_event, describe, describe_event, description,
-    details_of, electorate_of, error_code, explain, first_use, has_decisions, outgoing, result_code,
-    result_codes, schemas, surcharge, topics,
+    details_of, electorate_of, error_code, explain, first_use, has_decisions, outgoing,
+    result_code, result_codes, schemas, surcharge, topics,
 };
 pub use modules::accounts::{account_name, is_audited};
-pub use modules::core::{assets, council, duties, issuers, keys, members, payments, records, recovery};
+pub use modules::core::{
+    assets, council, duties, issuers, keys, members, payments, records, recovery,
+};
 pub use modules::equity::{equity, gov, growth, market, rewards, wmall};
 pub use modules::extensions::{contracts, evm};
 pub use modules::loyalty::{bills, exchange, point, points, reserve, settlement};

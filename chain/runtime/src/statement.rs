@@ -81,7 +81,14 @@ impl Statement {
     pub fn new(account: AccountId, fees: AssetId, first: Holding) -> Self {
         let changes = Vec::new();
         let waiting = BTreeMap::new();
-        Self { account, fees, holding: first, changes, waiting, scheduled: 0 }
+        Self {
+            account,
+            fees,
+            holding: first,
+            changes,
+            waiting,
+            scheduled: 0,
+        }
     }
 
     /// Adds a transaction of protocol 1, given its block time and the code and fee from its receipt. Every transaction that
@@ -96,7 +103,8 @@ impl Statement {
         let unsigned = &transaction.unsigned;
         let by = transaction.unsigned.id();
         if code == 0 && unsigned.body.module == Assets::NUMBER {
-            let act = decode::<Act>(&unsigned.body.payload).map_err(|_| BadStatement::Balance(by))?;
+            let act =
+                decode::<Act>(&unsigned.body.payload).map_err(|_| BadStatement::Balance(by))?;
             self.add_act((by, time), unsigned.sender, act)?;
         }
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
@@ -111,9 +119,16 @@ impl Statement {
     pub fn add_all(&mut self, mut history: Vec<Served>) -> Result<(), BadStatement> {
         // A block runs its scheduled actions first.
         history.sort_by_key(|served| (served.time, served.transaction.is_some()));
-        let with_receipt: BTreeSet<_> =
-            history.iter().filter_map(|served| served.receipt.scheduled_by()).collect();
-        for Served { time, transaction, receipt } in history {
+        let with_receipt: BTreeSet<_> = history
+            .iter()
+            .filter_map(|served| served.receipt.scheduled_by())
+            .collect();
+        for Served {
+            time,
+            transaction,
+            receipt,
+        } in history
+        {
             match transaction.filter(|_| receipt.ledger_events().next().is_none()) {
                 Some(transaction) => {
                     self.add(time, &transaction, (receipt.code, receipt.fee))?;
@@ -129,16 +144,27 @@ impl Statement {
                         .scheduled_by()
                         .filter(|_| !crate::framework::access::is_shared(&receipt))
                         .unwrap_or(receipt.id);
-                    receipt.ledger_events().try_for_each(|event| self.add_event((by, time), event))?;
+                    receipt
+                        .ledger_events()
+                        .try_for_each(|event| self.add_event((by, time), event))?;
                 }
             }
         }
         Ok(())
     }
 
-    fn add_event(&mut self, at: (TransactionId, Time), event: LedgerEvent) -> Result<(), BadStatement> {
+    fn add_event(
+        &mut self,
+        at: (TransactionId, Time),
+        event: LedgerEvent,
+    ) -> Result<(), BadStatement> {
         let (asset, from, to, units) = match event {
-            LedgerEvent::Transfer { asset, from, to, units } => (asset, Some(from), Some(to), units),
+            LedgerEvent::Transfer {
+                asset,
+                from,
+                to,
+                units,
+            } => (asset, Some(from), Some(to), units),
             LedgerEvent::Issue { asset, to, units } => (asset, None, Some(to), units),
             LedgerEvent::Burn { asset, from, units } => (asset, Some(from), None, units),
             LedgerEvent::Fee { asset, from, units } => (asset, Some(from), Some(fee_pot()), units),
@@ -183,9 +209,15 @@ impl Statement {
             Act::Burn { asset, units } if asset == held && self.is_own(&sender) => {
                 self.change(at, sender, |has| has.checked_sub(units))
             }
-            Act::Schedule { asset, to, units, at_ms } if asset == held => {
+            Act::Schedule {
+                asset,
+                to,
+                units,
+                at_ms,
+            } if asset == held => {
                 if self.is_own(&to) {
-                    self.waiting.insert((Time(at_ms), self.scheduled), (at.0, units));
+                    self.waiting
+                        .insert((Time(at_ms), self.scheduled), (at.0, units));
                     self.scheduled = self.scheduled.saturating_add(1);
                 }
                 if self.is_own(&sender) {
@@ -200,7 +232,11 @@ impl Statement {
 
     /// Credits the scheduled transfers that are due at `now`. A block runs them before its transactions.
     fn credit_due_transfers(&mut self, now: Time) -> Result<(), BadStatement> {
-        while let Some(first) = self.waiting.first_entry().filter(|first| first.key().0 <= now) {
+        while let Some(first) = self
+            .waiting
+            .first_entry()
+            .filter(|first| first.key().0 <= now)
+        {
             let ((time, _), (by, units)) = first.remove_entry();
             self.change((by, time), scheduled(), |has| has.checked_add(units))?;
         }
@@ -216,7 +252,13 @@ impl Statement {
         let before = self.holding.balance;
         let balance = balance(before).ok_or(BadStatement::Balance(by))?;
         self.holding.changed(balance, Some(&by), &other);
-        self.changes.push(Change { by, time, other, before, balance });
+        self.changes.push(Change {
+            by,
+            time,
+            other,
+            before,
+            balance,
+        });
         Ok(())
     }
 
@@ -225,6 +267,10 @@ impl Statement {
     pub fn finish(mut self, time: Time, proven: &Holding) -> Result<Vec<Change>, BadStatement> {
         self.credit_due_transfers(time)?;
         let entries = proven.entries;
-        if self.holding == *proven { Ok(self.changes) } else { Err(BadStatement::Differs { entries }) }
+        if self.holding == *proven {
+            Ok(self.changes)
+        } else {
+            Err(BadStatement::Differs { entries })
+        }
     }
 }

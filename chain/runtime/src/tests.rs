@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use ed25519_zebra::SigningKey;
 use proptest::prelude::*;
 use wmall_ledger::{
-    AccountId, AccountProof, AssetId, Block, Body, Council, DUE_AT_ONCE, Executed, FeeRule, FirstAsset,
-    FirstValidator, Genesis, Key, Outcome, Parameters, Receipt, Rejected, Signed, Skipped, Transaction,
-    Unsigned, encode, estimate, execute, holding_key, pot, prove, prove_key, state_root,
+    AccountId, AccountProof, AssetId, Block, Body, Council, DUE_AT_ONCE, Executed, FeeRule,
+    FirstAsset, FirstValidator, Genesis, Key, Outcome, Parameters, Receipt, Rejected, Signed,
+    Skipped, Transaction, Unsigned, encode, estimate, execute, holding_key, pot, prove, prove_key,
+    state_root,
 };
 use wmall_rbft::{ChainId, Digest, Epoch, Sequence, Time, Zip215};
 
@@ -48,12 +49,21 @@ fn account(who: u8) -> AccountId {
 }
 
 fn signed(unsigned: Unsigned, by: &[u8]) -> Transaction {
-    let unsigned = Unsigned { signatures: by.len() as u8, ..unsigned };
+    let unsigned = Unsigned {
+        signatures: by.len() as u8,
+        ..unsigned
+    };
     let id = unsigned.id();
-    let sign = |who: &u8| Signed { key: public(*who), signature: key(*who).sign(&id.0).to_bytes() };
+    let sign = |who: &u8| Signed {
+        key: public(*who),
+        signature: key(*who).sign(&id.0).to_bytes(),
+    };
     let mut signatures: Vec<Signed> = by.iter().map(sign).collect();
     signatures.sort_by_key(|s| s.key);
-    Transaction { unsigned, signatures }
+    Transaction {
+        unsigned,
+        signatures,
+    }
 }
 
 fn rising(who: std::ops::Range<u8>) -> Vec<[u8; 32]> {
@@ -63,19 +73,33 @@ fn rising(who: std::ops::Range<u8>) -> Vec<[u8; 32]> {
 }
 
 fn first_validator(who: u8) -> FirstValidator {
-    FirstValidator { key: public(who), address: format!("validator-{who}:7500") }
+    FirstValidator {
+        key: public(who),
+        address: format!("validator-{who}:7500"),
+    }
 }
 
 /// Returns a genesis in which ten accounts have 1,000 points each. Account 0 is the issuer.
 fn genesis(fees: FeeRule) -> Genesis {
     let balances = (0..10).map(|who| (account(who), 1000)).collect();
-    let points = FirstAsset { name: "points".into(), decimals: 2, issuer: account(0), balances };
+    let points = FirstAsset {
+        name: "points".into(),
+        decimals: 2,
+        issuer: account(0),
+        balances,
+    };
     Genesis {
         version: 1,
-        parameters: Parameters { fees, ..Parameters::default() },
+        parameters: Parameters {
+            fees,
+            ..Parameters::default()
+        },
         time: Time(NOW),
         validators: (20..24).map(first_validator).collect(),
-        council: Council { keys: rising(30..33), threshold: 2 },
+        council: Council {
+            keys: rising(30..33),
+            threshold: 2,
+        },
         assets: vec![points],
         predecessor: None,
         archive: None,
@@ -107,12 +131,27 @@ impl Chain {
 
     fn launched(genesis: &Genesis, sections: &Sections) -> Self {
         let version = recorder::protocol().map_or(genesis.version, Genesis::version_for);
-        let genesis = &Genesis { version, ..genesis.clone() };
+        let genesis = &Genesis {
+            version,
+            ..genesis.clone()
+        };
         let writes = crate::launch(genesis, sections, &BTreeMap::new()).unwrap();
         let id = genesis.id();
-        let state = writes.into_iter().map(|(key, value)| (key, value.unwrap())).collect();
+        let state = writes
+            .into_iter()
+            .map(|(key, value)| (key, value.unwrap()))
+            .collect();
         let recorder = recorder::Recorder::start(genesis, sections, &state);
-        Self { id, state, sequence: 0, epoch: Epoch(0), now: NOW, parent: id.0, blocks: vec![id.0], recorder }
+        Self {
+            id,
+            state,
+            sequence: 0,
+            epoch: Epoch(0),
+            now: NOW,
+            parent: id.0,
+            blocks: vec![id.0],
+            recorder,
+        }
     }
 
     fn free() -> Self {
@@ -127,7 +166,11 @@ impl Chain {
         self.run_with(&Modules, transactions)
     }
 
-    fn run_with(&mut self, runtime: &dyn wmall_ledger::Runtime, transactions: Vec<Transaction>) -> Executed {
+    fn run_with(
+        &mut self,
+        runtime: &dyn wmall_ledger::Runtime,
+        transactions: Vec<Transaction>,
+    ) -> Executed {
         let done = self.run_unchecked(runtime, transactions);
         self.check();
         done
@@ -169,13 +212,18 @@ impl Chain {
     }
 
     fn balance(&self, of: &AccountId) -> u64 {
-        wmall_ledger::Reader(&self.state).holding(of, POINTS).unwrap().map_or(0, |held| held.balance)
+        wmall_ledger::Reader(&self.state)
+            .holding(of, POINTS)
+            .unwrap()
+            .map_or(0, |held| held.balance)
     }
 
     /// Asserts that the supply equals the sum of all balances.
     fn check(&self) {
         let everybody =
-            (0..12).map(account).chain([pot(0, "fees"), pot(1, "scheduled"), wmall_ledger::held()]);
+            (0..12)
+                .map(account)
+                .chain([pot(0, "fees"), pot(1, "scheduled"), wmall_ledger::held()]);
         let everybody = everybody.chain([pot(18, "locked"), pot(20, "budgets"), pot(21, "pool")]);
         crate::check_invariants(&self.state).unwrap();
         let sum: u64 = everybody.map(|id| self.balance(&id)).sum();
@@ -192,7 +240,10 @@ impl Chain {
             version: Genesis::version_for(4),
             validators: validators.map(first_validator).collect(),
             assets: Vec::new(),
-            predecessor: Some(wmall_ledger::Predecessor { chain: self.id.0.0, checkpoint: [0; 32] }),
+            predecessor: Some(wmall_ledger::Predecessor {
+                chain: self.id.0.0,
+                checkpoint: [0; 32],
+            }),
             ..genesis(FeeRule::FREE)
         };
         for (key, value) in crate::launch(&genesis, &Sections::new(), &self.state).unwrap() {
@@ -208,7 +259,11 @@ impl Chain {
 }
 
 fn transfer(to: u8, units: u64) -> Body {
-    Act::Transfer { asset: POINTS, outputs: vec![(account(to), units)] }.body()
+    Act::Transfer {
+        asset: POINTS,
+        outputs: vec![(account(to), units)],
+    }
+    .body()
 }
 
 #[test]
@@ -216,54 +271,172 @@ fn each_failure_has_its_own_result_code() {
     let mut chain = Chain::free();
     let done = Ok((0, 0));
     let code = |code: Code| Ok((code as u16, 0));
-    assert_eq!(chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])), done);
-    assert_eq!((chain.balance(&account(1)), chain.balance(&account(2))), (995, 1005));
+    assert_eq!(
+        chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])),
+        done
+    );
+    assert_eq!(
+        (chain.balance(&account(1)), chain.balance(&account(2))),
+        (995, 1005)
+    );
     // A used nonce, a nonce gap, and an independent lane.
-    assert_eq!(chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])), Err(Skipped::Used));
-    assert_eq!(chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])), Err(Skipped::Gap { next: 1 }));
-    let aside = Unsigned { lane: 15, ..chain.act(1, 0, transfer(2, 5)) };
+    assert_eq!(
+        chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])),
+        Err(Skipped::Used)
+    );
+    assert_eq!(
+        chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])),
+        Err(Skipped::Gap { next: 1 })
+    );
+    let aside = Unsigned {
+        lane: 15,
+        ..chain.act(1, 0, transfer(2, 5))
+    };
     assert_eq!(chain.one(signed(aside, &[1])), done);
     // Expired, or expiring too far in the future.
     for until in [NOW, NOW + 86_400_000 + 100] {
-        let late = Unsigned { valid_until_ms: until, ..chain.act(1, 1, transfer(2, 5)) };
+        let late = Unsigned {
+            valid_until_ms: until,
+            ..chain.act(1, 1, transfer(2, 5))
+        };
         assert_eq!(chain.one(signed(late, &[1])), Err(Skipped::Expired));
     }
     // An unauthorized signer.
-    assert_eq!(chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])), Err(Skipped::NotAllowed));
+    assert_eq!(
+        chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])),
+        Err(Skipped::NotAllowed)
+    );
     // Invalid bodies: each consumes a nonce and has no other effect.
-    let to_many = |count| Act::Transfer { asset: POINTS, outputs: vec![(account(3), 1); count] }.body();
-    let rising = |count| Vec::from_iter(std::collections::BTreeSet::from_iter((0..count).map(public)));
-    let many_keys = |count| SetKeys { keys: rising(count), threshold: 1 }.body();
+    let to_many = |count| {
+        Act::Transfer {
+            asset: POINTS,
+            outputs: vec![(account(3), 1); count],
+        }
+        .body()
+    };
+    let rising = |count| {
+        Vec::from_iter(std::collections::BTreeSet::from_iter(
+            (0..count).map(public),
+        ))
+    };
+    let many_keys = |count| {
+        SetKeys {
+            keys: rising(count),
+            threshold: 1,
+        }
+        .body()
+    };
     let bad = [
         (transfer(2, 0), Code::OutOfBounds),
         (transfer(2, 5000), Code::TooLittle),
         (to_many(0), Code::OutOfBounds),
         (to_many(257), Code::OutOfBounds),
         (many_keys(17), Code::BadKeys),
-        (Act::Transfer { asset: AssetId(7), outputs: vec![(account(2), 1)] }.body(), Code::UnknownAsset),
         (
-            Act::Transfer { asset: POINTS, outputs: vec![(account(2), 900), (account(3), 900)] }.body(),
+            Act::Transfer {
+                asset: AssetId(7),
+                outputs: vec![(account(2), 1)],
+            }
+            .body(),
+            Code::UnknownAsset,
+        ),
+        (
+            Act::Transfer {
+                asset: POINTS,
+                outputs: vec![(account(2), 900), (account(3), 900)],
+            }
+            .body(),
             Code::TooLittle,
         ),
-        (Act::Issue { asset: POINTS, to: account(1), units: 1 }.body(), Code::NotIssuer),
-        (Act::Burn { asset: POINTS, units: 0 }.body(), Code::OutOfBounds),
-        (Act::Create { name: String::new(), decimals: 0 }.body(), Code::OutOfBounds),
-        (Record { topic: "t".into(), data: vec![0; MAX_DATA + 1] }.body(), Code::OutOfBounds),
-        (SetKeys { keys: vec![public(2), public(2)], threshold: 1 }.body(), Code::BadKeys),
-        (SetKeys { keys: vec![public(2)], threshold: 2 }.body(), Code::BadKeys),
-        (Body { module: 99, payload: vec![] }, Code::UnknownModule),
-        (Body { module: 1, payload: vec![1, 2, 3] }, Code::Malformed),
+        (
+            Act::Issue {
+                asset: POINTS,
+                to: account(1),
+                units: 1,
+            }
+            .body(),
+            Code::NotIssuer,
+        ),
+        (
+            Act::Burn {
+                asset: POINTS,
+                units: 0,
+            }
+            .body(),
+            Code::OutOfBounds,
+        ),
+        (
+            Act::Create {
+                name: String::new(),
+                decimals: 0,
+            }
+            .body(),
+            Code::OutOfBounds,
+        ),
+        (
+            Record {
+                topic: "t".into(),
+                data: vec![0; MAX_DATA + 1],
+            }
+            .body(),
+            Code::OutOfBounds,
+        ),
+        (
+            SetKeys {
+                keys: vec![public(2), public(2)],
+                threshold: 1,
+            }
+            .body(),
+            Code::BadKeys,
+        ),
+        (
+            SetKeys {
+                keys: vec![public(2)],
+                threshold: 2,
+            }
+            .body(),
+            Code::BadKeys,
+        ),
+        (
+            Body {
+                module: 99,
+                payload: vec![],
+            },
+            Code::UnknownModule,
+        ),
+        (
+            Body {
+                module: 1,
+                payload: vec![1, 2, 3],
+            },
+            Code::Malformed,
+        ),
     ];
     let before = chain.balance(&account(1));
     for (nonce, (body, expected)) in (1..).zip(bad) {
-        assert_eq!(chain.one(signed(chain.act(1, nonce, body), &[1])), code(expected), "{expected:?}");
+        assert_eq!(
+            chain.one(signed(chain.act(1, nonce, body), &[1])),
+            code(expected),
+            "{expected:?}"
+        );
     }
     assert_eq!(chain.balance(&account(1)), before);
     // A transfer to self leaves the balance unchanged. An issue that would overflow fails.
-    assert_eq!(chain.one(signed(chain.act(3, 0, transfer(3, 10)), &[3])), done);
+    assert_eq!(
+        chain.one(signed(chain.act(3, 0, transfer(3, 10)), &[3])),
+        done
+    );
     assert_eq!(chain.balance(&account(3)), 1000);
-    let most = Act::Issue { asset: POINTS, to: account(0), units: u64::MAX }.body();
-    assert_eq!(chain.one(signed(chain.act(0, 0, most), &[0])), code(Code::Overflow));
+    let most = Act::Issue {
+        asset: POINTS,
+        to: account(0),
+        units: u64::MAX,
+    }
+    .body();
+    assert_eq!(
+        chain.one(signed(chain.act(0, 0, most), &[0])),
+        code(Code::Overflow)
+    );
     // The maximum numbers of outputs and keys are accepted.
     for (nonce, body) in (0..).zip([to_many(256), many_keys(16)]) {
         assert_eq!(chain.one(signed(chain.act(2, nonce, body), &[2])), done);
@@ -272,45 +445,102 @@ fn each_failure_has_its_own_result_code() {
 
 #[test]
 fn scheduled_transfer_executes_in_the_first_block_after_its_time() {
-    let mut chain = Chain::new(FeeRule { asset: POINTS, base: 0, per_byte: 0, per_leaf: 1 });
+    let mut chain = Chain::new(FeeRule {
+        asset: POINTS,
+        base: 0,
+        per_byte: 0,
+        per_leaf: 1,
+    });
     let at = |chain: &Chain, blocks: u64| chain.now + chain.sequence + blocks;
-    let later = |units, at_ms| Act::Schedule { asset: POINTS, to: account(2), units, at_ms }.body();
-    let cheap = |unsigned| Unsigned { max_fee: 10, ..unsigned };
-    for (nonce, bad) in (0..).zip([later(0, at(&chain, 9)), later(5, at(&chain, 0)), later(5, u64::MAX)]) {
+    let later = |units, at_ms| {
+        Act::Schedule {
+            asset: POINTS,
+            to: account(2),
+            units,
+            at_ms,
+        }
+        .body()
+    };
+    let cheap = |unsigned| Unsigned {
+        max_fee: 10,
+        ..unsigned
+    };
+    for (nonce, bad) in (0..).zip([
+        later(0, at(&chain, 9)),
+        later(5, at(&chain, 0)),
+        later(5, u64::MAX),
+    ]) {
         let found = chain.one(signed(cheap(chain.act(1, nonce, bad)), &[1]));
         assert_eq!(found.unwrap().0, Code::OutOfBounds as u16);
     }
     // Schedule more actions than one block runs. The last one sent is due first.
     let count = DUE_AT_ONCE as u64 + 10;
     let due = at(&chain, 5);
-    let act = |nonce| signed(cheap(chain.act(3, nonce, later(1, due + u64::from(nonce < count - 1)))), &[3]);
+    let act = |nonce| {
+        signed(
+            cheap(chain.act(3, nonce, later(1, due + u64::from(nonce < count - 1)))),
+            &[3],
+        )
+    };
     let done = chain.run((0..count).map(act).collect());
     assert_eq!(done.wake_at, Some(Time(due)));
-    assert_eq!((chain.balance(&account(2)), chain.balance(&pot(1, "scheduled"))), (1000, count));
+    assert_eq!(
+        (
+            chain.balance(&account(2)),
+            chain.balance(&pot(1, "scheduled"))
+        ),
+        (1000, count)
+    );
     while chain.now + chain.sequence + 1 < due {
         assert_eq!(chain.run(vec![]).wake_at, Some(Time(due)));
     }
-    let waits = [(1, Some(due + 1)), (DUE_AT_ONCE as u64 + 1, Some(due + 1)), (count, None)];
+    let waits = [
+        (1, Some(due + 1)),
+        (DUE_AT_ONCE as u64 + 1, Some(due + 1)),
+        (count, None),
+    ];
     for (given, next) in waits {
         // Transactions in the same block can already spend the credited units.
         let nonce = waits.iter().position(|wait| wait.0 == given).unwrap() as u64;
-        let spent = signed(cheap(chain.act(2, nonce, transfer(4, 1000 * u64::from(nonce == 0) + 1))), &[2]);
+        let spent = signed(
+            cheap(chain.act(2, nonce, transfer(4, 1000 * u64::from(nonce == 0) + 1))),
+            &[2],
+        );
         let done = chain.run(vec![spent]);
-        assert!(matches!(&done.outcomes[0], Outcome::Done(receipt) if receipt.code != 16), "{nonce}");
-        assert_eq!((done.wake_at, chain.balance(&pot(1, "scheduled"))), (next.map(Time), count - given));
+        assert!(
+            matches!(&done.outcomes[0], Outcome::Done(receipt) if receipt.code != 16),
+            "{nonce}"
+        );
+        assert_eq!(
+            (done.wake_at, chain.balance(&pot(1, "scheduled"))),
+            (next.map(Time), count - given)
+        );
     }
 }
 
 #[test]
 fn estimated_fee_equals_charged_fee() {
-    let mut chain = Chain::new(FeeRule { asset: POINTS, base: 0, per_byte: 1, per_leaf: 20 });
+    let mut chain = Chain::new(FeeRule {
+        asset: POINTS,
+        base: 0,
+        per_byte: 1,
+        per_leaf: 20,
+    });
     for (nonce, body) in (0..).zip([transfer(11, 5), transfer(11, 5), transfer(2, 5000)]) {
         let mut draft = signed(chain.act(1, nonce + 7, body.clone()), &[1]);
         draft.signatures[0].signature = [0; 64];
         let place = (Sequence(chain.sequence + 1), Time(NOW + 50));
-        let told = estimate(&Modules, &chain.state, &draft, place).unwrap().unwrap();
+        let told = estimate(&Modules, &chain.state, &draft, place)
+            .unwrap()
+            .unwrap();
         let max_fee = told.fee;
-        let sent = signed(Unsigned { max_fee, ..chain.act(1, nonce, body) }, &[1]);
+        let sent = signed(
+            Unsigned {
+                max_fee,
+                ..chain.act(1, nonce, body)
+            },
+            &[1],
+        );
         assert_eq!(chain.one(sent), Ok((told.code, told.fee)));
     }
     let poor = signed(chain.act(12, 0, transfer(1, 1)), &[12]);
@@ -332,31 +562,61 @@ fn multisig_account_enforces_its_threshold() {
         (&[1, 5], Err(Skipped::NotAllowed)),
         (&[5, 7], Ok((0, 0))),
     ] {
-        assert_eq!(chain.one(signed(chain.act(1, 1, transfer(2, 5)), by)), expected, "{by:?}");
+        assert_eq!(
+            chain.one(signed(chain.act(1, 1, transfer(2, 5)), by)),
+            expected,
+            "{by:?}"
+        );
     }
 }
 
 #[test]
 fn fee_payer_is_charged_even_if_the_body_fails() {
-    let mut chain = Chain::new(FeeRule { asset: POINTS, base: 10, per_byte: 0, per_leaf: 100 });
-    let with = |unsigned: Unsigned, max_fee: u64| Unsigned { max_fee, ..unsigned };
+    let mut chain = Chain::new(FeeRule {
+        asset: POINTS,
+        base: 10,
+        per_byte: 0,
+        per_leaf: 100,
+    });
+    let with = |unsigned: Unsigned, max_fee: u64| Unsigned {
+        max_fee,
+        ..unsigned
+    };
     // The sender's first transaction also pays for adding its account to the state.
     assert_eq!(
         chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 109), &[1])),
         Err(Skipped::CannotPay { fee: 110 })
     );
-    assert_eq!(chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 110), &[1])), Ok((0, 110)));
-    assert_eq!((chain.balance(&account(1)), chain.balance(&pot(0, "fees"))), (885, 110));
+    assert_eq!(
+        chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 110), &[1])),
+        Ok((0, 110))
+    );
+    assert_eq!(
+        (chain.balance(&account(1)), chain.balance(&pot(0, "fees"))),
+        (885, 110)
+    );
     // A failed body pays only the minimum fee.
     let failed = chain.one(signed(with(chain.act(1, 1, transfer(2, 5000)), 500), &[1]));
     assert_eq!(failed, Ok((Code::TooLittle as u16, 10)));
     // A body that adds more keys than `max_fee` covers has no effect.
     let newcomer = transfer(11, 5);
-    assert_eq!(chain.one(signed(with(chain.act(1, 2, newcomer.clone()), 50), &[1])), Ok((1, 10)));
-    assert_eq!(chain.one(signed(with(chain.act(1, 3, newcomer), 200), &[1])), Ok((0, 110)));
+    assert_eq!(
+        chain.one(signed(with(chain.act(1, 2, newcomer.clone()), 50), &[1])),
+        Ok((1, 10))
+    );
+    assert_eq!(
+        chain.one(signed(with(chain.act(1, 3, newcomer), 200), &[1])),
+        Ok((0, 110))
+    );
     // A separate fee payer must sign too.
-    let paid = Unsigned { fee_payer: Some(account(4)), ..with(chain.act(1, 4, transfer(2, 5)), 500) };
-    assert_eq!(chain.one(signed(paid.clone(), &[1])), Err(Skipped::NotAllowed));
+    let paid = Unsigned {
+        fee_payer: Some(account(4)),
+        ..with(chain.act(1, 4, transfer(2, 5)), 500)
+    };
+    assert_eq!(
+        chain.one(signed(paid.clone(), &[1])),
+        Err(Skipped::NotAllowed)
+    );
     let before = chain.balance(&account(4));
     assert_eq!(chain.one(signed(paid, &[1, 4])), Ok((0, 10)));
     assert_eq!(chain.balance(&account(4)), before - 10);
@@ -366,7 +626,8 @@ fn fee_payer_is_charged_even_if_the_body_fails() {
 fn invalid_transactions_fail_stateless_checks() {
     let chain = Chain::free();
     let good = signed(chain.act(1, 0, transfer(2, 5)), &[1, 2]);
-    let check = |transaction: &Transaction| Transaction::check(&encode(transaction), &chain.id, &Zip215);
+    let check =
+        |transaction: &Transaction| Transaction::check(&encode(transaction), &chain.id, &Zip215);
     assert_eq!(check(&good), Ok(good.clone()));
     let mut twice = good.clone();
     twice.signatures[1] = twice.signatures[0];
@@ -374,31 +635,65 @@ fn invalid_transactions_fail_stateless_checks() {
     // A relay cannot raise the fee by adding its own signature.
     let mut dearer = good.clone();
     let id = dearer.unsigned.id();
-    dearer.signatures.push(Signed { key: public(3), signature: key(3).sign(&id.0).to_bytes() });
+    dearer.signatures.push(Signed {
+        key: public(3),
+        signature: key(3).sign(&id.0).to_bytes(),
+    });
     dearer.signatures.sort_by_key(|s| s.key);
     assert_eq!(check(&dearer), Err(Rejected::Signers));
     let mut forged = good.clone();
     forged.unsigned.nonce = 1;
     assert_eq!(check(&forged), Err(Rejected::Signature(0)));
-    let foreign = Chain::new(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
-    assert_eq!(check(&signed(foreign.act(1, 0, transfer(2, 5)), &[1])), Err(Rejected::OtherChain));
-    let lane = Unsigned { lane: 16, ..chain.act(1, 0, transfer(2, 5)) };
+    let foreign = Chain::new(FeeRule {
+        asset: POINTS,
+        base: 1,
+        per_byte: 0,
+        per_leaf: 0,
+    });
+    assert_eq!(
+        check(&signed(foreign.act(1, 0, transfer(2, 5)), &[1])),
+        Err(Rejected::OtherChain)
+    );
+    let lane = Unsigned {
+        lane: 16,
+        ..chain.act(1, 0, transfer(2, 5))
+    };
     assert_eq!(check(&signed(lane, &[1])), Err(Rejected::Lane(16)));
     let mut long = encode(&good);
     long.push(0);
-    assert!(matches!(Transaction::check(&long, &chain.id, &Zip215), Err(Rejected::Malformed(_))));
+    assert!(matches!(
+        Transaction::check(&long, &chain.id, &Zip215),
+        Err(Rejected::Malformed(_))
+    ));
     long.resize(70_000, 0);
-    assert_eq!(Transaction::check(&long, &chain.id, &Zip215), Err(Rejected::TooLong(70_000)));
+    assert_eq!(
+        Transaction::check(&long, &chain.id, &Zip215),
+        Err(Rejected::TooLong(70_000))
+    );
 }
 
 #[test]
 fn account_proof_is_complete_and_bound_to_its_state() {
     let mut chain = Chain::free();
     for nonce in 0..5 {
-        let create = Act::Create { name: format!("voucher {nonce}"), decimals: 0 }.body();
-        chain.one(signed(chain.act(1, nonce, create), &[1])).unwrap();
-        let issue = Act::Issue { asset: AssetId(nonce as u32 + 1), to: account(2), units: 7 }.body();
-        let issue = Unsigned { lane: 1, ..chain.act(1, nonce, issue) };
+        let create = Act::Create {
+            name: format!("voucher {nonce}"),
+            decimals: 0,
+        }
+        .body();
+        chain
+            .one(signed(chain.act(1, nonce, create), &[1]))
+            .unwrap();
+        let issue = Act::Issue {
+            asset: AssetId(nonce as u32 + 1),
+            to: account(2),
+            units: 7,
+        }
+        .body();
+        let issue = Unsigned {
+            lane: 1,
+            ..chain.act(1, nonce, issue)
+        };
         chain.one(signed(issue, &[1])).unwrap();
     }
     let pairs: Vec<_> = chain.state.clone().into_iter().collect();
@@ -413,17 +708,26 @@ fn account_proof_is_complete_and_bound_to_its_state() {
     for (asset, expected) in [(3, true), (9, false)] {
         let key = holding_key(&account(2), AssetId(asset));
         let proof = prove_key(&pairs, &key);
-        assert_eq!(proof.verify(&root, &key).map(|found| found.is_some()), Ok(expected));
+        assert_eq!(
+            proof.verify(&root, &key).map(|found| found.is_some()),
+            Ok(expected)
+        );
         assert!(proof.verify(&Digest([1; 32]), &key).is_err());
     }
     // An id that shares only its first half with an account's id cannot act as that account.
     let mut alias = account(1);
     alias.0[31] ^= 1;
-    let as_alias = Unsigned { sender: alias, ..chain.act(1, 5, transfer(2, 1)) };
+    let as_alias = Unsigned {
+        sender: alias,
+        ..chain.act(1, 5, transfer(2, 1))
+    };
     assert_eq!(chain.one(signed(as_alias, &[1])), Err(Skipped::NotAllowed));
     // An unknown account is proven to be empty.
     let nobody = AccountId([200; 32]);
-    assert_eq!(prove(&pairs, &nobody).verify(&root, &nobody), Ok((None, vec![])));
+    assert_eq!(
+        prove(&pairs, &nobody).verify(&root, &nobody),
+        Ok((None, vec![]))
+    );
     // Flipping a bit in any byte invalidates the proof.
     let bytes = encode(&proof);
     for at in 0..bytes.len() {
@@ -442,13 +746,21 @@ fn root_by_pages(
 ) -> Digest {
     let updated = wmall_ledger::update(pages, writes).unwrap();
     pages.retain(|id, _| !updated.pages.contains_key(id));
-    pages.extend(updated.pages.into_iter().filter_map(|(id, page)| Some((id, page?))));
+    pages.extend(
+        updated
+            .pages
+            .into_iter()
+            .filter_map(|(id, page)| Some((id, page?))),
+    );
     updated.root
 }
 
 /// Returns the number of random histories. The default gives about 6,000 transactions; `make soak` runs a
 /// million.
-#[expect(clippy::disallowed_methods, reason = "how often is no input of the ledger")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "how often is no input of the ledger"
+)]
 fn histories() -> u32 {
     std::env::var("WMALL_LEDGERS").map_or(200, |n| n.parse().unwrap())
 }
@@ -503,10 +815,19 @@ let id = account(who);
 /// Otherwise a transaction could be admitted and then skipped, taking up block space without paying.
 #[test]
 fn admission_and_execution_require_the_same_fee() {
-    let mut chain = Chain::new(FeeRule { base: 1, per_leaf: 10, ..FeeRule::FREE });
-    let unsigned = Unsigned { max_fee: 10, fee_payer: Some(account(1)), ..chain.act(11, 0, transfer(2, 5)) };
+    let mut chain = Chain::new(FeeRule {
+        base: 1,
+        per_leaf: 10,
+        ..FeeRule::FREE
+    });
+    let unsigned = Unsigned {
+        max_fee: 10,
+        fee_payer: Some(account(1)),
+        ..chain.act(11, 0, transfer(2, 5))
+    };
     let transaction = signed(unsigned, &[1, 11]);
-    let expected = wmall_ledger::would_skip(&Modules, &chain.state, &transaction, Time(NOW)).unwrap();
+    let expected =
+        wmall_ledger::would_skip(&Modules, &chain.state, &transaction, Time(NOW)).unwrap();
     assert_eq!(expected, Some(Skipped::CannotPay { fee: 11 }));
     assert_eq!(chain.one(transaction).err(), expected);
 }

@@ -2,8 +2,8 @@
 //! fields, replays old messages, and lies to recovering peers. `compose.rs` builds entirely new messages.
 
 use wmall_rbft::{
-    Digest, Epoch, Message, Nonce, PqcEntry, Proposal, PublicKey, Sequence, SignedVote, Signer, ValidatorSet,
-    View, ViewChange, VoteKind,
+    Digest, Epoch, Message, Nonce, PqcEntry, Proposal, PublicKey, Sequence, SignedVote, Signer,
+    ValidatorSet, View, ViewChange, VoteKind,
 };
 
 use crate::compose::Composer;
@@ -60,7 +60,18 @@ impl Adversary {
         let (omits, equivocates, mutates, replays) = (often(6), often(4), often(10), often(20));
         let composes = often(30);
         let (composer, heard, hides) = (Composer::default(), Vec::new(), rng.one_in(3));
-        Self { chain, signer, heard, composer, omits, equivocates, mutates, replays, composes, hides }
+        Self {
+            chain,
+            signer,
+            heard,
+            composer,
+            omits,
+            equivocates,
+            mutates,
+            replays,
+            composes,
+            hides,
+        }
     }
 
     /// Records a message for later replay or reuse.
@@ -75,7 +86,13 @@ impl Adversary {
     }
 
     /// Returns the messages to send to peer `to` in place of `message`.
-    pub fn says(&mut self, message: Message, to: usize, at: &Standpoint<'_>, rng: &mut Rng) -> Said {
+    pub fn says(
+        &mut self,
+        message: Message,
+        to: usize,
+        at: &Standpoint<'_>,
+        rng: &mut Rng,
+    ) -> Said {
         let mut said = Said::default();
         if rng.one_in(self.replays) && !self.heard.is_empty() {
             let old = self.heard[rng.roll(self.heard.len() as u64) as usize].clone();
@@ -85,9 +102,10 @@ impl Adversary {
             }
             said.messages.push(match old {
                 // Replay another validator's genuine vote with a false archived height.
-                Message::Checkpoint { vote, .. } if rng.one_in(2) => {
-                    Message::Checkpoint { vote, persisted: Sequence(u64::MAX) }
-                }
+                Message::Checkpoint { vote, .. } if rng.one_in(2) => Message::Checkpoint {
+                    vote,
+                    persisted: Sequence(u64::MAX),
+                },
                 old => old,
             });
         }
@@ -115,7 +133,11 @@ impl Adversary {
         }
         if rng.one_in(self.omits) {
             let batch = matches!(message, Message::Batch(_));
-            said.acts.push(if batch { Count::Withheld } else { Count::Omitted });
+            said.acts.push(if batch {
+                Count::Withheld
+            } else {
+                Count::Omitted
+            });
             return said;
         }
         let (message, act) = if to.is_multiple_of(2) && rng.one_in(self.equivocates) {
@@ -144,7 +166,11 @@ impl Adversary {
         if signs {
             self.sign(&mut vote);
         }
-        if vote.vote.kind == VoteKind::Commit { Message::Commit(vote) } else { Message::Prepare(vote) }
+        if vote.vote.kind == VoteKind::Commit {
+            Message::Commit(vote)
+        } else {
+            Message::Prepare(vote)
+        }
     }
 
     /// Equivocates: returns a conflicting version of the message with a valid signature.
@@ -158,11 +184,17 @@ impl Adversary {
                 vote.vote.digest.0[0] ^= 1;
                 (self.votes(vote, true), Some(Count::Equivocated))
             }
-            Message::Checkpoint { mut vote, persisted } => {
+            Message::Checkpoint {
+                mut vote,
+                persisted,
+            } => {
                 vote.vote.digest.0[0] ^= 1;
                 self.sign(&mut vote);
                 let persisted = Sequence(persisted.0 + 1_000_000);
-                (Message::Checkpoint { vote, persisted }, Some(Count::Equivocated))
+                (
+                    Message::Checkpoint { vote, persisted },
+                    Some(Count::Equivocated),
+                )
             }
             other => (other, None),
         }
@@ -171,7 +203,10 @@ impl Adversary {
     fn mutated(&self, message: Message, rng: &mut Rng) -> (Message, Option<Count>) {
         let any = rng.any();
         let (message, act) = match message {
-            Message::PrePrepare { mut proposal, mut vote } => {
+            Message::PrePrepare {
+                mut proposal,
+                mut vote,
+            } => {
                 match any % 5 {
                     4 => {
                         proposal.epoch = Epoch(proposal.epoch.0.saturating_sub(1 + any % 2));
@@ -199,7 +234,13 @@ impl Adversary {
                 vote.vote.sequence.0 += any % 1000;
                 vote.vote.digest = Digest([any as u8; 32]);
                 self.sign(&mut vote);
-                (Message::Checkpoint { vote, persisted: Sequence(u64::MAX) }, Count::Changed)
+                (
+                    Message::Checkpoint {
+                        vote,
+                        persisted: Sequence(u64::MAX),
+                    },
+                    Count::Changed,
+                )
             }
             Message::ViewChange(change) => {
                 let (change, act) = self.wish(change, any);
@@ -214,15 +255,34 @@ impl Adversary {
                     _ => new_view.changes.iter_mut().for_each(spoil),
                 }
                 new_view.signature = self.signer.sign(&new_view.signing_bytes(&self.chain));
-                let act = if nested { Count::NestedCertificate } else { Count::Changed };
+                let act = if nested {
+                    Count::NestedCertificate
+                } else {
+                    Count::Changed
+                };
                 (Message::NewView(new_view), act)
             }
             Message::Negotiated { nonce, epoch, .. } => {
-                let nonce = if any.is_multiple_of(2) { nonce } else { Nonce(any) };
+                let nonce = if any.is_multiple_of(2) {
+                    nonce
+                } else {
+                    Nonce(any)
+                };
                 let epoch = Epoch(epoch.0 + any % 3);
-                (Message::Negotiated { nonce, epoch, new_view: None }, Count::LiedToRecovering)
+                (
+                    Message::Negotiated {
+                        nonce,
+                        epoch,
+                        new_view: None,
+                    },
+                    Count::LiedToRecovering,
+                )
             }
-            Message::Recovery { nonce, stable, executed } => {
+            Message::Recovery {
+                nonce,
+                stable,
+                executed,
+            } => {
                 let mut stable = stable.filter(|_| !any.is_multiple_of(3));
                 if let Some(certificate) = &mut stable
                     && any.is_multiple_of(4)
@@ -230,7 +290,14 @@ impl Adversary {
                     certificate.vote.sequence.0 += 1000;
                 }
                 let executed = Sequence(executed.0 ^ any);
-                (Message::Recovery { nonce, stable, executed }, Count::LiedToRecovering)
+                (
+                    Message::Recovery {
+                        nonce,
+                        stable,
+                        executed,
+                    },
+                    Count::LiedToRecovering,
+                )
             }
             Message::Pqc(mut entries) => {
                 entries.iter_mut().for_each(|entry| forge(entry, any));
@@ -286,7 +353,12 @@ fn place(message: &Message) -> Option<(Epoch, View)> {
 fn spoil(change: &mut ViewChange) {
     if let Some(prepared) = change.prepared.first_mut() {
         prepared.certificate.signatures.pop();
-        if let Some(byte) = prepared.certificate.signers.iter_mut().find(|byte| **byte != 0) {
+        if let Some(byte) = prepared
+            .certificate
+            .signers
+            .iter_mut()
+            .find(|byte| **byte != 0)
+        {
             *byte &= *byte - 1;
         }
     } else if let Some(stable) = &mut change.stable {

@@ -1,8 +1,8 @@
 //! Messages that no correct replica would send, with valid signatures. The core must withstand them.
 
 use wmall_rbft::{
-    Batch, Certificate, Checker, Digest, Epoch, Message, NewView, Nonce, PqcEntry, Prepared, Proposal,
-    PublicKey, Seat, Sequence, Signature, SignedVote, View, ViewChange, Vote, VoteKind,
+    Batch, Certificate, Checker, Digest, Epoch, Message, NewView, Nonce, PqcEntry, Prepared,
+    Proposal, PublicKey, Seat, Sequence, Signature, SignedVote, View, ViewChange, Vote, VoteKind,
 };
 
 use crate::rng::Rng;
@@ -68,7 +68,11 @@ impl Any<'_> {
     }
 
     fn seat(&mut self) -> Seat {
-        Seat(if self.rng.one_in(20) { u16::MAX } else { self.rng.roll(self.size) as u16 })
+        Seat(if self.rng.one_in(20) {
+            u16::MAX
+        } else {
+            self.rng.roll(self.size) as u16
+        })
     }
 
     fn proposal(&mut self, sequence: Sequence) -> Proposal {
@@ -78,8 +82,17 @@ impl Any<'_> {
             return Proposal::null(epoch, sequence);
         }
         let batches = (0..self.rng.roll(3)).map(|_| self.digest()).collect();
-        let time_ms = if self.rng.one_in(5) { u64::MAX } else { self.rng.roll(4) };
-        Proposal { epoch, sequence, time_ms, batches }
+        let time_ms = if self.rng.one_in(5) {
+            u64::MAX
+        } else {
+            self.rng.roll(4)
+        };
+        Proposal {
+            epoch,
+            sequence,
+            time_ms,
+            batches,
+        }
     }
 
     fn vote(&mut self, kind: VoteKind, proposal: &Proposal) -> Vote {
@@ -87,28 +100,57 @@ impl Any<'_> {
             VoteKind::Checkpoint => state(proposal.sequence),
             _ => proposal.digest(self.chain),
         };
-        let digest = if self.rng.one_in(30) { self.digest() } else { usual };
-        let view = if kind == VoteKind::Checkpoint { View(0) } else { View(self.near(self.view)) };
-        Vote { epoch: proposal.epoch, kind, view, sequence: proposal.sequence, digest }
+        let digest = if self.rng.one_in(30) {
+            self.digest()
+        } else {
+            usual
+        };
+        let view = if kind == VoteKind::Checkpoint {
+            View(0)
+        } else {
+            View(self.near(self.view))
+        };
+        Vote {
+            epoch: proposal.epoch,
+            kind,
+            view,
+            sequence: proposal.sequence,
+            digest,
+        }
     }
 
     fn signed(&mut self, kind: VoteKind, proposal: &Proposal) -> SignedVote {
         let vote = self.vote(kind, proposal);
-        SignedVote { vote, seat: self.seat(), signature: [0; 64] }
+        SignedVote {
+            vote,
+            seat: self.seat(),
+            signature: [0; 64],
+        }
     }
 
     fn certificate(&mut self, kind: VoteKind, proposal: &Proposal) -> Certificate {
         let vote = self.vote(kind, proposal);
         let mut signers = vec![0u8; self.size.div_ceil(8) as usize];
         (0..self.size as usize).for_each(|seat| signers[seat / 8] |= 1 << (seat % 8));
-        let count = if self.rng.one_in(10) { self.rng.roll(200) } else { self.size };
-        Certificate { vote, signers, signatures: vec![[0; 64]; count as usize] }
+        let count = if self.rng.one_in(10) {
+            self.rng.roll(200)
+        } else {
+            self.size
+        };
+        Certificate {
+            vote,
+            signers,
+            signatures: vec![[0; 64]; count as usize],
+        }
     }
 
     fn prepared(&mut self, sequence: Sequence) -> Prepared {
         let proposal = self.proposal(sequence);
         let certificate = self.certificate(VoteKind::Prepare, &proposal);
-        Prepared { proposal, certificate }
+        Prepared {
+            proposal,
+            certificate,
+        }
     }
 
     fn change(&mut self, view: View, seat: Seat) -> ViewChange {
@@ -117,7 +159,9 @@ impl Any<'_> {
             let proposal = self.proposal(sequence);
             self.certificate(VoteKind::Checkpoint, &proposal)
         });
-        let mut sequence = stable.as_ref().map_or(Sequence(self.around), |c| c.vote.sequence);
+        let mut sequence = stable
+            .as_ref()
+            .map_or(Sequence(self.around), |c| c.vote.sequence);
         let count = self.rng.roll(4);
         let prepared = (0..count)
             .map(|_| {
@@ -125,7 +169,14 @@ impl Any<'_> {
                 self.prepared(sequence)
             })
             .collect();
-        ViewChange { epoch: Epoch(self.near(self.epoch)), view, stable, prepared, seat, signature: [0; 64] }
+        ViewChange {
+            epoch: Epoch(self.near(self.epoch)),
+            view,
+            stable,
+            prepared,
+            seat,
+            signature: [0; 64],
+        }
     }
 
     fn new_view(&mut self) -> NewView {
@@ -136,23 +187,45 @@ impl Any<'_> {
                 ViewChange { epoch, ..change }
             })
             .collect();
-        NewView { epoch, view, changes, signature: [0; 64] }
+        NewView {
+            epoch,
+            view,
+            changes,
+            signature: [0; 64],
+        }
     }
 
     fn entry(&mut self) -> PqcEntry {
         let sequence = self.sequence();
         let proposal = self.proposal(sequence);
-        let committed = self.rng.one_in(2).then(|| self.certificate(VoteKind::Commit, &proposal));
-        let proposed = self.rng.one_in(2).then(|| self.signed(VoteKind::Prepare, &proposal));
-        let votes = (0..self.rng.roll(4)).map(|_| self.signed(VoteKind::Commit, &proposal)).collect();
-        PqcEntry { proposal, committed, proposed, votes }
+        let committed = self
+            .rng
+            .one_in(2)
+            .then(|| self.certificate(VoteKind::Commit, &proposal));
+        let proposed = self
+            .rng
+            .one_in(2)
+            .then(|| self.signed(VoteKind::Prepare, &proposal));
+        let votes = (0..self.rng.roll(4))
+            .map(|_| self.signed(VoteKind::Commit, &proposal))
+            .collect();
+        PqcEntry {
+            proposal,
+            committed,
+            proposed,
+            votes,
+        }
     }
 
     /// Generates one message. `origin` is used if it is a batch.
     pub fn message(&mut self, origin: PublicKey) -> Message {
         let sequence = self.sequence();
         let proposal = self.proposal(sequence);
-        let nonce = if self.rng.one_in(3) { Nonce(self.rng.any()) } else { self.asked };
+        let nonce = if self.rng.one_in(3) {
+            Nonce(self.rng.any())
+        } else {
+            self.asked
+        };
         let epoch = Epoch(self.near(self.epoch));
         // Favour votes and responses, as in real traffic. Keep view changes rare, or no view would last.
         let which = match self.rng.roll(80) {
@@ -163,9 +236,17 @@ impl Any<'_> {
             50..65 => 11,
             _ => 13,
         };
-        let which = if which == 8 && !self.rng.one_in(4) { 6 } else { which };
+        let which = if which == 8 && !self.rng.one_in(4) {
+            6
+        } else {
+            which
+        };
         match which {
-            0 => Message::Batch(Batch { origin, payload: vec![self.rng.roll(9) as u8], signature: [0; 64] }),
+            0 => Message::Batch(Batch {
+                origin,
+                payload: vec![self.rng.roll(9) as u8],
+                signature: [0; 64],
+            }),
             1 => Message::Stored((0..self.rng.roll(300)).map(|_| self.digest()).collect()),
             2 => Message::FetchBatches((0..self.rng.roll(300)).map(|_| self.digest()).collect()),
             3 => {
@@ -181,24 +262,49 @@ impl Any<'_> {
                 vote: self.signed(VoteKind::Checkpoint, &proposal),
                 persisted: self.sequence(),
             },
-            7 => Message::Archived { epoch, persisted: sequence },
+            7 => Message::Archived {
+                epoch,
+                persisted: sequence,
+            },
             8 => {
                 let (view, seat) = (View(self.near(self.view.saturating_add(1))), self.seat());
                 Message::ViewChange(self.change(view, seat))
             }
             9 => Message::NewView(self.new_view()),
-            10 => Message::Negotiate { nonce, epoch, view: View(self.near(self.view)) },
+            10 => Message::Negotiate {
+                nonce,
+                epoch,
+                view: View(self.near(self.view)),
+            },
             11 => {
                 let new_view = self.rng.one_in(4).then(|| self.new_view());
-                Message::Negotiated { nonce, epoch, new_view }
+                Message::Negotiated {
+                    nonce,
+                    epoch,
+                    new_view,
+                }
             }
             12 => Message::RecoveryInit { nonce, epoch },
             13 => {
-                let stable = self.rng.one_in(8).then(|| self.certificate(VoteKind::Checkpoint, &proposal));
-                Message::Recovery { nonce, stable, executed: sequence }
+                let stable = self
+                    .rng
+                    .one_in(8)
+                    .then(|| self.certificate(VoteKind::Checkpoint, &proposal));
+                Message::Recovery {
+                    nonce,
+                    stable,
+                    executed: sequence,
+                }
             }
-            14 => Message::FetchPqc { from: sequence, to: self.sequence() },
-            _ => Message::Pqc((0..self.rng.pick(&[1u64, 2, 5, 70])).map(|_| self.entry()).collect()),
+            14 => Message::FetchPqc {
+                from: sequence,
+                to: self.sequence(),
+            },
+            _ => Message::Pqc(
+                (0..self.rng.pick(&[1u64, 2, 5, 70]))
+                    .map(|_| self.entry())
+                    .collect(),
+            ),
         }
     }
 }

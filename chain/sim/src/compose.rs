@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use wmall_rbft::{
-    Batch, Certificate, ChainId, Digest, Epoch, Message, NewView, Nonce, PqcEntry, Prepared, Proposal, Seat,
-    Sequence, SignedVote, Signer, View, ViewChange, Vote, VoteKind,
+    Batch, Certificate, ChainId, Digest, Epoch, Message, NewView, Nonce, PqcEntry, Prepared,
+    Proposal, Seat, Sequence, SignedVote, Signer, View, ViewChange, Vote, VoteKind,
 };
 
 use crate::adversary::Standpoint;
@@ -61,13 +61,21 @@ struct Author<'a> {
 impl Author<'_> {
     fn vote(&self, kind: VoteKind, view: View, proposal: &Proposal) -> SignedVote {
         let (epoch, sequence) = (proposal.epoch, proposal.sequence);
-        let vote = Vote { epoch, kind, view, sequence, digest: proposal.digest(self.chain) };
+        let vote = Vote {
+            epoch,
+            kind,
+            view,
+            sequence,
+            digest: proposal.digest(self.chain),
+        };
         vote.sign(self.chain, self.seat, self.signer)
     }
 
     /// Returns the first view at or after `from` in which this validator is the primary.
     fn own_view(&self, from: View) -> Option<View> {
-        (from.0..from.0 + self.at.set.size() as u64).map(View).find(|v| self.at.set.primary(*v) == self.seat)
+        (from.0..from.0 + self.at.set.size() as u64)
+            .map(View)
+            .find(|v| self.at.set.primary(*v) == self.seat)
     }
 }
 
@@ -80,11 +88,21 @@ impl Composer {
             }
             Message::Prepare(vote) => self.hears_prepare(*vote),
             Message::ViewChange(change) => self.hears_change(change),
-            Message::NewView(new_view) | Message::Negotiated { new_view: Some(new_view), .. } => {
-                new_view.changes.iter().for_each(|change| self.hears_change(change));
+            Message::NewView(new_view)
+            | Message::Negotiated {
+                new_view: Some(new_view),
+                ..
+            } => {
+                new_view
+                    .changes
+                    .iter()
+                    .for_each(|change| self.hears_change(change));
                 remember(&mut self.new_views, new_view.clone());
             }
-            Message::Recovery { stable: Some(stable), .. } => remember(&mut self.stables, stable.clone()),
+            Message::Recovery {
+                stable: Some(stable),
+                ..
+            } => remember(&mut self.stables, stable.clone()),
             Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } => {
                 remember(&mut self.nonces, *nonce);
             }
@@ -101,8 +119,17 @@ impl Composer {
     }
 
     fn hears_prepare(&mut self, vote: SignedVote) {
-        let Vote { epoch, view, sequence, digest, .. } = vote.vote;
-        self.prepares.entry((epoch, view, sequence, digest)).or_default().insert(vote.seat, vote);
+        let Vote {
+            epoch,
+            view,
+            sequence,
+            digest,
+            ..
+        } = vote.vote;
+        self.prepares
+            .entry((epoch, view, sequence, digest))
+            .or_default()
+            .insert(vote.seat, vote);
         if self.prepares.len() > 4 * REMEMBERED {
             self.prepares.pop_first();
         }
@@ -114,24 +141,39 @@ impl Composer {
         self.proposals.iter().flat_map(move |proposal| {
             let (epoch, digest) = (proposal.epoch, proposal.digest(by.chain));
             let range = (epoch, View(0), Sequence(0), Digest([0; 32]))..;
-            let of_this = self.prepares.range(range).filter(move |((e, _, sequence, d), _)| {
-                *e == epoch && *sequence == proposal.sequence && *d == digest
-            });
+            let of_this = self
+                .prepares
+                .range(range)
+                .filter(move |((e, _, sequence, d), _)| {
+                    *e == epoch && *sequence == proposal.sequence && *d == digest
+                });
             of_this.filter_map(move |((_, view, ..), votes)| {
                 let mut votes = votes.clone();
-                votes.entry(by.seat).or_insert_with(|| by.vote(VoteKind::Prepare, *view, proposal));
+                votes
+                    .entry(by.seat)
+                    .or_insert_with(|| by.vote(VoteKind::Prepare, *view, proposal));
                 let votes: Vec<SignedVote> = votes.into_values().collect();
                 let vote = votes.first()?.vote;
                 let certificate = Certificate::gather(quorum, size, vote, &votes)?;
-                Some(Prepared { proposal: proposal.clone(), certificate })
+                Some(Prepared {
+                    proposal: proposal.clone(),
+                    certificate,
+                })
             })
         })
     }
 
     fn hears_change(&mut self, change: &ViewChange) {
-        change.stable.iter().for_each(|stable| remember(&mut self.stables, stable.clone()));
-        change.prepared.iter().for_each(|prepared| remember(&mut self.prepared, prepared.clone()));
-        self.changes.insert((change.epoch, change.view, change.seat), change.clone());
+        change
+            .stable
+            .iter()
+            .for_each(|stable| remember(&mut self.stables, stable.clone()));
+        change
+            .prepared
+            .iter()
+            .for_each(|prepared| remember(&mut self.prepared, prepared.clone()));
+        self.changes
+            .insert((change.epoch, change.view, change.seat), change.clone());
         if self.changes.len() > 4 * REMEMBERED {
             self.changes.pop_first();
         }
@@ -146,13 +188,21 @@ impl Composer {
         rng: &mut Rng,
     ) -> Option<Message> {
         let seat = at.set.seat_of(&at.key)?;
-        let by = Author { chain, signer, at, seat };
+        let by = Author {
+            chain,
+            signer,
+            at,
+            seat,
+        };
         match rng.roll(9) {
             0 => self.proposal(&by, rng),
             1 => self.vote(&by, rng),
             2 => Some(self.checkpoint(&by, rng)),
             3 => {
-                let (view, stable) = (View(at.view.0 + rng.roll(3)), any(&self.stables, rng).cloned());
+                let (view, stable) = (
+                    View(at.view.0 + rng.roll(3)),
+                    any(&self.stables, rng).cloned(),
+                );
                 Some(Message::ViewChange(self.change(&by, view, stable, 3, rng)))
             }
             4 => self.new_view(&by, rng),
@@ -165,7 +215,10 @@ impl Composer {
                 let payload = encode(&[Request::Plain(FIRST_FORGED_REQUEST | rng.any() >> 20)]);
                 Some(Message::Batch(Batch::sign(chain, at.key, payload, signer)))
             }
-            _ => Some(Message::Archived { epoch: at.set.epoch(), persisted: Sequence(rng.any()) }),
+            _ => Some(Message::Archived {
+                epoch: at.set.epoch(),
+                persisted: Sequence(rng.any()),
+            }),
         }
     }
 
@@ -179,7 +232,12 @@ impl Composer {
         wish: &ViewChange,
         rng: &mut Rng,
     ) -> Message {
-        let by = Author { chain, signer, at, seat: wish.seat };
+        let by = Author {
+            chain,
+            signer,
+            at,
+            seat: wish.seat,
+        };
         let left_out = rng.roll(2);
         Message::ViewChange(self.change(&by, wish.view, wish.stable.clone(), left_out, rng))
     }
@@ -189,8 +247,18 @@ impl Composer {
     fn proposal(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let sequence = Sequence((by.at.stable.0 + rng.roll(by.at.window + 3)).saturating_sub(1));
         let known = any(&self.proposals, rng)?;
-        let batches = known.batches.iter().copied().filter(|_| !rng.one_in(3)).collect();
-        let proposal = Proposal { epoch: by.at.set.epoch(), sequence, time_ms: known.time_ms, batches };
+        let batches = known
+            .batches
+            .iter()
+            .copied()
+            .filter(|_| !rng.one_in(3))
+            .collect();
+        let proposal = Proposal {
+            epoch: by.at.set.epoch(),
+            sequence,
+            time_ms: known.time_ms,
+            batches,
+        };
         let vote = by.vote(VoteKind::Prepare, by.own_view(by.at.view)?, &proposal);
         Some(Message::PrePrepare { proposal, vote })
     }
@@ -208,11 +276,21 @@ impl Composer {
     /// Builds a vote for a made-up checkpoint.
     fn checkpoint(&self, by: &Author<'_>, rng: &mut Rng) -> Message {
         let sequence = Sequence(by.at.stable.0 + rng.roll(2 * by.at.window));
-        let digest = any(&self.stables, rng).map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
+        let digest =
+            any(&self.stables, rng).map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
         let kind = VoteKind::Checkpoint;
-        let vote = Vote { epoch: by.at.set.epoch(), kind, view: View(0), sequence, digest };
+        let vote = Vote {
+            epoch: by.at.set.epoch(),
+            kind,
+            view: View(0),
+            sequence,
+            digest,
+        };
         let vote = vote.sign(by.chain, by.seat, by.signer);
-        Message::Checkpoint { vote, persisted: Sequence(rng.any()) }
+        Message::Checkpoint {
+            vote,
+            persisted: Sequence(rng.any()),
+        }
     }
 
     /// Builds a `ViewChange` on the checkpoint `stable`. Omits each prepared proposal with probability 1 in
@@ -235,13 +313,22 @@ impl Composer {
                 && vote.view < view
                 && (low.0 + 1..=low.0 + by.at.window).contains(&vote.sequence.0);
             // Prefer the certificate from the oldest view, which other replicas may have superseded.
-            let older = claims.get(&vote.sequence).is_none_or(|c| c.certificate.vote.view > vote.view);
+            let older = claims
+                .get(&vote.sequence)
+                .is_none_or(|c| c.certificate.vote.view > vote.view);
             if fits && older && !rng.one_in(left_out) {
                 claims.insert(vote.sequence, prepared);
             }
         }
         let prepared = claims.into_values().collect();
-        let mut change = ViewChange { epoch, view, stable, prepared, seat: by.seat, signature: [0; 64] };
+        let mut change = ViewChange {
+            epoch,
+            view,
+            stable,
+            prepared,
+            seat: by.seat,
+            signature: [0; 64],
+        };
         change.signature = by.signer.sign(&change.signing_bytes(by.chain));
         change
     }
@@ -251,18 +338,28 @@ impl Composer {
     fn new_view(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let epoch = by.at.set.epoch();
         let near = by.at.view.0..=by.at.view.0 + by.at.set.size() as u64;
-        let ours = |c: &&ViewChange| c.epoch == epoch && c.seat != by.seat && near.contains(&c.view.0);
+        let ours =
+            |c: &&ViewChange| c.epoch == epoch && c.seat != by.seat && near.contains(&c.view.0);
         let heard = self.changes.values().filter(ours);
         let view = by.own_view(heard.map(|c| c.view).max().unwrap_or(by.at.view))?;
-        let mut changes: Vec<ViewChange> =
-            self.changes.values().filter(|c| (c.epoch, c.view) == (epoch, view)).cloned().collect();
+        let mut changes: Vec<ViewChange> = self
+            .changes
+            .values()
+            .filter(|c| (c.epoch, c.view) == (epoch, view))
+            .cloned()
+            .collect();
         changes.retain(|c| c.seat != by.seat);
         changes.push(self.change(by, view, any(&self.stables, rng).cloned(), 3, rng));
         while changes.len() > by.at.set.quorum() {
             changes.remove(rng.roll(changes.len() as u64) as usize);
         }
         changes.sort_by_key(|c| c.seat);
-        let mut new_view = NewView { epoch, view, changes, signature: [0; 64] };
+        let mut new_view = NewView {
+            epoch,
+            view,
+            changes,
+            signature: [0; 64],
+        };
         new_view.signature = by.signer.sign(&new_view.signing_bytes(by.chain));
         Some(Message::NewView(new_view))
     }
@@ -272,15 +369,27 @@ impl Composer {
     fn pqc(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = any(&self.proposals, rng)?.clone();
         let kinds = [VoteKind::Prepare, VoteKind::Commit];
-        let votes: Vec<SignedVote> = kinds.map(|kind| by.vote(kind, by.at.view, &proposal)).to_vec();
+        let votes: Vec<SignedVote> = kinds
+            .map(|kind| by.vote(kind, by.at.view, &proposal))
+            .to_vec();
         let leads = by.at.set.primary(by.at.view) == by.seat;
         let proposed = votes.first().copied().filter(|_| leads);
-        let mut entries = vec![PqcEntry { proposal, committed: None, proposed, votes }];
+        let mut entries = vec![PqcEntry {
+            proposal,
+            committed: None,
+            proposed,
+            votes,
+        }];
         if let Some((_, proof)) = any(&self.committed, rng)
             && let Some((other, _)) = any(&self.committed, rng)
         {
             let (proposal, committed) = (other.clone(), Some(proof.clone()));
-            let bogus = PqcEntry { proposal, committed, proposed: None, votes: Vec::new() };
+            let bogus = PqcEntry {
+                proposal,
+                committed,
+                proposed: None,
+                votes: Vec::new(),
+            };
             if rng.one_in(2) {
                 entries = vec![bogus];
             }
@@ -294,9 +403,17 @@ impl Composer {
         if rng.one_in(2) {
             let new_view = any(&self.new_views, rng).cloned();
             let epoch = new_view.as_ref().map_or(Epoch(0), |n| n.epoch);
-            return Some(Message::Negotiated { nonce, epoch, new_view });
+            return Some(Message::Negotiated {
+                nonce,
+                epoch,
+                new_view,
+            });
         }
         let stable = any(&self.stables, rng).cloned();
-        Some(Message::Recovery { nonce, stable, executed: Sequence(rng.any()) })
+        Some(Message::Recovery {
+            nonce,
+            stable,
+            executed: Sequence(rng.any()),
+        })
     }
 }

@@ -48,7 +48,10 @@ pub struct Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = FaultKind::ALL.iter().find(|(kind, _)| *kind == self.kind).map_or("", |(_, word)| word);
+        let word = FaultKind::ALL
+            .iter()
+            .find(|(kind, _)| *kind == self.kind)
+            .map_or("", |(_, word)| word);
         write!(f, "{word}.{}.{}", self.place, self.number)
     }
 }
@@ -56,7 +59,11 @@ impl fmt::Display for Fault {
 impl Fault {
     /// Formats faults as a comma-separated list, as `WMALL_ONLY` takes them.
     pub fn list<'a>(faults: impl IntoIterator<Item = &'a Self>) -> String {
-        faults.into_iter().map(Self::to_string).collect::<Vec<_>>().join(",")
+        faults
+            .into_iter()
+            .map(Self::to_string)
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// Parses a comma-separated list of faults, skipping invalid entries.
@@ -69,7 +76,11 @@ impl Fault {
         let mut parts = text.split('.');
         let word = parts.next()?;
         let (kind, _) = FaultKind::ALL.into_iter().find(|(_, w)| *w == word)?;
-        Some(Self { kind, place: parts.next()?.parse().ok()?, number: parts.next()?.parse().ok()? })
+        Some(Self {
+            kind,
+            place: parts.next()?.parse().ok()?,
+            number: parts.next()?.parse().ok()?,
+        })
     }
 }
 
@@ -91,19 +102,29 @@ impl Faults {
 
     /// Injects every fault, and records them.
     pub fn remembered() -> Self {
-        Self { struck: Some(Vec::new()), ..Self::default() }
+        Self {
+            struck: Some(Vec::new()),
+            ..Self::default()
+        }
     }
 
     /// Injects only these faults, and records them.
     pub fn only(these: BTreeSet<Fault>) -> Self {
-        Self { only: Some(these), ..Self::remembered() }
+        Self {
+            only: Some(these),
+            ..Self::remembered()
+        }
     }
 
     /// Counts a fault that the seed generated at `place`, and returns whether to inject it.
     pub fn strikes(&mut self, kind: FaultKind, place: usize) -> bool {
         let place = place as u32;
         let count = self.counts.entry((kind, place)).or_default();
-        let fault = Fault { kind, place, number: *count };
+        let fault = Fault {
+            kind,
+            place,
+            number: *count,
+        };
         *count += 1;
         let happens = self.only.as_ref().is_none_or(|only| only.contains(&fault));
         if happens && let Some(struck) = &mut self.struck {

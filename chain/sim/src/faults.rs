@@ -50,7 +50,11 @@ impl World {
             // Occasionally cut the power to all nodes.
             let all = rng.one_in(8);
             self.report[Count::PowerCuts] += u64::from(all);
-            for index in if all { 0..self.nodes.len() } else { index..index + 1 } {
+            for index in if all {
+                0..self.nodes.len()
+            } else {
+                index..index + 1
+            } {
                 // Crash either during the next sync, or right now.
                 if !all && self.mix.sync_ms > 0 && rng.one_in(2) {
                     self.nodes[index].doomed = true;
@@ -60,7 +64,11 @@ impl World {
             }
         } else {
             let halves = (0..self.nodes.len()).map(|_| rng.one_in(2)).collect();
-            self.parted = if self.parted.is_some() { None } else { Some(halves) };
+            self.parted = if self.parted.is_some() {
+                None
+            } else {
+                Some(halves)
+            };
             self.report[Count::Partitions] += u64::from(self.parted.is_some());
         }
     }
@@ -98,9 +106,14 @@ impl World {
     /// Archives the chain up to the highest stable checkpoint unless the archive stalls, and notifies all
     /// nodes.
     pub(super) fn archive(&mut self) {
-        let stable =
-            self.correct().filter_map(|n| n.replica.as_ref()).map(|r| r.stable().0).max().unwrap_or(0);
-        let holds_up = !self.healed && self.streams.of(Stream::Archive).roll(100) < self.mix.archive;
+        let stable = self
+            .correct()
+            .filter_map(|n| n.replica.as_ref())
+            .map(|r| r.stable().0)
+            .max()
+            .unwrap_or(0);
+        let holds_up =
+            !self.healed && self.streams.of(Stream::Archive).roll(100) < self.mix.archive;
         let holds_up = holds_up && self.faults.strikes(FaultKind::Hold, 0);
         self.report[Count::Held] += u64::from(holds_up);
         if !holds_up {

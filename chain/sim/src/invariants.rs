@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use wmall_rbft::{
-    Batch, ChainId, Checker, Committed, Digest, Message, PublicKey, Sequence, SignedVote, ValidatorSet,
-    VoteKind,
+    Batch, ChainId, Checker, Committed, Digest, Message, PublicKey, Sequence, SignedVote,
+    ValidatorSet, VoteKind,
 };
 
 use crate::node::Node;
@@ -32,7 +32,14 @@ impl Watch {
     /// Creates a checker with no history.
     pub fn new(checker: &'static dyn Checker) -> Self {
         let (blocks, states, votes, epochs) = Default::default();
-        Self { checker, blocks, states, votes, epochs, violation: None }
+        Self {
+            checker,
+            blocks,
+            states,
+            votes,
+            epochs,
+            violation: None,
+        }
     }
 
     /// Records a violation, unless one is already recorded.
@@ -59,7 +66,10 @@ impl Watch {
             _ => {}
         }
         if let Message::PrePrepare { proposal, .. } = message
-            && let Some(missing) = proposal.batches.iter().find(|digest| !node.batches.contains_key(*digest))
+            && let Some(missing) = proposal
+                .batches
+                .iter()
+                .find(|digest| !node.batches.contains_key(*digest))
         {
             let sequence = proposal.sequence;
             self.fail(format!(
@@ -81,8 +91,12 @@ impl Watch {
         let on_disk = match message {
             Message::PrePrepare { vote, .. } | Message::Prepare(vote) => {
                 let known = disk.accepted.get(&vote.vote.sequence);
-                if known.is_some_and(|(proposal, v)| v == vote && proposal.epoch != vote.vote.epoch) {
-                    self.fail(format!("node {} voted for a proposal from another epoch", node.index));
+                if known.is_some_and(|(proposal, v)| v == vote && proposal.epoch != vote.vote.epoch)
+                {
+                    self.fail(format!(
+                        "node {} voted for a proposal from another epoch",
+                        node.index
+                    ));
                 }
                 kept(&vote.vote, accepted(vote))
             }
@@ -91,14 +105,29 @@ impl Watch {
             Message::Pqc(_) if disk.amnesia.is_some() => true,
             Message::Pqc(entries) => entries.iter().flat_map(|entry| &entry.votes).all(|vote| {
                 let prepare = vote.vote.kind == VoteKind::Prepare;
-                kept(&vote.vote, if prepare { accepted(vote) } else { prepared(vote) })
+                kept(
+                    &vote.vote,
+                    if prepare {
+                        accepted(vote)
+                    } else {
+                        prepared(vote)
+                    },
+                )
             }),
-            Message::ViewChange(change) => change.epoch < disk.set.epoch() || change.view <= disk.view,
-            Message::NewView(new_view) => new_view.epoch < disk.set.epoch() || new_view.view <= disk.view,
+            Message::ViewChange(change) => {
+                change.epoch < disk.set.epoch() || change.view <= disk.view
+            }
+            Message::NewView(new_view) => {
+                new_view.epoch < disk.set.epoch() || new_view.view <= disk.view
+            }
             _ => true,
         };
         if !on_disk {
-            self.fail(format!("node {} sent a message before persisting it: {}", node.index, message.kind()));
+            self.fail(format!(
+                "node {} sent a message before persisting it: {}",
+                node.index,
+                message.kind()
+            ));
         }
     }
 
@@ -107,7 +136,10 @@ impl Watch {
         let place = (node.key, v.epoch.0, v.kind, v.view.0, v.sequence.0);
         let first = *self.votes.entry(place).or_insert(v.digest);
         if first != v.digest {
-            self.fail(format!("node {} cast conflicting {:?} votes at {:?}", node.index, v.kind, place));
+            self.fail(format!(
+                "node {} cast conflicting {:?} votes at {:?}",
+                node.index, v.kind, place
+            ));
         }
     }
 
@@ -115,7 +147,9 @@ impl Watch {
     /// report.
     pub fn within_the_archive(&mut self, node: usize, sequence: Sequence, bound: u64) {
         if sequence.0 > bound {
-            self.fail(format!("node {node} executed block {sequence}, beyond the archive bound at {bound}"));
+            self.fail(format!(
+                "node {node} executed block {sequence}, beyond the archive bound at {bound}"
+            ));
         }
     }
 
@@ -152,11 +186,16 @@ impl Watch {
         let vote = certificate.vote;
         let about = (vote.kind, vote.sequence, vote.digest, vote.epoch);
         if about != (VoteKind::Commit, proposal.sequence, digest, proposal.epoch) {
-            self.fail(format!("node {} executed a block whose certificate does not match it", node.index));
+            self.fail(format!(
+                "node {} executed a block whose certificate does not match it",
+                node.index
+            ));
         }
         match node.sets.get(vote.epoch) {
-            None => self
-                .fail(format!("node {} executed a block certified by an unknown validator set", node.index)),
+            None => self.fail(format!(
+                "node {} executed a block certified by an unknown validator set",
+                node.index
+            )),
             Some(set) => {
                 if let Err(error) = certificate.verify(chain, set, self.checker) {
                     self.fail(format!(
@@ -172,7 +211,9 @@ impl Watch {
     pub fn has_state(&mut self, node: usize, sequence: Sequence, state: Digest) {
         let first = *self.states.entry(sequence).or_insert(state);
         if first != state {
-            self.fail(format!("node {node} has a different state at sequence {sequence}"));
+            self.fail(format!(
+                "node {node} has a different state at sequence {sequence}"
+            ));
         }
     }
 
@@ -180,7 +221,10 @@ impl Watch {
     pub fn begins(&mut self, node: usize, set: &ValidatorSet) {
         let first = *self.epochs.entry(set.epoch().0).or_insert(set.digest());
         if first != set.digest() {
-            self.fail(format!("node {node} has a different validator set in epoch {}", set.epoch()));
+            self.fail(format!(
+                "node {node} has a different validator set in epoch {}",
+                set.epoch()
+            ));
         }
     }
 
@@ -197,7 +241,10 @@ impl Watch {
         }
         node.highest = place;
         if replica.executed().0 > replica.stable().0 + window {
-            self.fail(format!("node {} executed beyond the high water mark", node.index));
+            self.fail(format!(
+                "node {} executed beyond the high water mark",
+                node.index
+            ));
         }
         // The window, a checkpoint for each block in it, and one checkpoint per validator beyond it.
         let log = 2 * window as usize + 4 + replica.set().size();

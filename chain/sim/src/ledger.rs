@@ -53,8 +53,12 @@ pub fn decode(mut bytes: &[u8]) -> Vec<Request> {
             0 => take(&mut bytes).map(|n| Request::Plain(u64::from_le_bytes(n))),
             1 => take(&mut bytes)
                 .and_then(|seat| Some(Request::Swap(u16::from_le_bytes(seat), take(&mut bytes)?))),
-            2 => take(&mut bytes)
-                .and_then(|key| Some(Request::Rejoin(key, Nonce(u64::from_le_bytes(take(&mut bytes)?))))),
+            2 => take(&mut bytes).and_then(|key| {
+                Some(Request::Rejoin(
+                    key,
+                    Nonce(u64::from_le_bytes(take(&mut bytes)?)),
+                ))
+            }),
             _ => None,
         };
         match request {
@@ -85,7 +89,14 @@ impl Ledger {
     /// Returns the genesis state.
     pub fn new(keys: Vec<PublicKey>, config: Config) -> Self {
         let (sequence, digest) = (Sequence(0), Digest([0; 32]));
-        Self { sequence, digest, keys, change: None, done: BTreeSet::new(), config }
+        Self {
+            sequence,
+            digest,
+            keys,
+            change: None,
+            done: BTreeSet::new(),
+            config,
+        }
     }
 
     /// Returns the last sequence of the epoch, if a change is pending.
@@ -95,14 +106,29 @@ impl Ledger {
 
     /// Whether all plain requests in a batch have been executed. Every batch has at least one.
     pub fn has_all_of(&self, batch: &Batch) -> bool {
-        let done = |request| if let Request::Plain(n) = request { self.done.contains(&n) } else { true };
+        let done = |request| {
+            if let Request::Plain(n) = request {
+                self.done.contains(&n)
+            } else {
+                true
+            }
+        };
         decode(&batch.payload).into_iter().all(done)
     }
 
     /// Executes the next block. `batches` must contain all its batches.
-    pub fn execute(&mut self, block: &Committed, batches: &BTreeMap<Digest, Batch>, digest: &Digest) {
+    pub fn execute(
+        &mut self,
+        block: &Committed,
+        batches: &BTreeMap<Digest, Batch>,
+        digest: &Digest,
+    ) {
         let sequence = block.proposal.sequence;
-        assert_eq!(sequence, self.sequence.next(), "blocks must be executed in order");
+        assert_eq!(
+            sequence,
+            self.sequence.next(),
+            "blocks must be executed in order"
+        );
         if self.end().is_some_and(|end| sequence.0 > end)
             && let Some(change) = self.change.take()
         {

@@ -52,7 +52,11 @@ impl Mix {
     pub fn draw(size: usize, rng: &mut Rng) -> Self {
         Self {
             loss: if rng.one_in(3) { 0 } else { 5 + rng.roll(60) },
-            hushed: if rng.one_in(2) { rng.pick(&SELECTIVELY_DROPPED) } else { &[] },
+            hushed: if rng.one_in(2) {
+                rng.pick(&SELECTIVELY_DROPPED)
+            } else {
+                &[]
+            },
             repeat: if rng.one_in(2) { 0 } else { 5 + rng.roll(60) },
             delay_ms: rng.pick(&[2, 10, 60, 250]),
             sync_ms: rng.pick(&[0, 1, 5, 40]),
@@ -63,7 +67,11 @@ impl Mix {
             partitions: if rng.one_in(2) { 0 } else { 1 + rng.roll(3) },
             changes: rng.one_in(3),
             amnesia: rng.one_in(4),
-            archive: if rng.one_in(2) { rng.pick(&[30, 90]) } else { 0 },
+            archive: if rng.one_in(2) {
+                rng.pick(&[30, 90])
+            } else {
+                0
+            },
             skew_ms: if rng.one_in(3) { 800 } else { 0 },
         }
     }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_rbft::{
-    Batch, ChainId, Config, Digest, Durable, Input, KnownBatch, Nonce, Outbox, Output, PublicKey, Rbft,
-    Record, Sequence, Signer, Time, ValidatorSet, ValidatorSets,
+    Batch, ChainId, Config, Digest, Durable, Input, KnownBatch, Nonce, Outbox, Output, PublicKey,
+    Rbft, Record, Sequence, Signer, Time, ValidatorSet, ValidatorSets,
 };
 
 use crate::keys::Keys;
@@ -66,7 +66,12 @@ pub struct Node {
 
 impl Node {
     /// Creates a stopped node with an empty disk.
-    pub fn new(index: usize, (keys, number): (Keys, usize), set: &ValidatorSet, ledger: Ledger) -> Self {
+    pub fn new(
+        index: usize,
+        (keys, number): (Keys, usize),
+        set: &ValidatorSet,
+        ledger: Ledger,
+    ) -> Self {
         Self {
             index,
             key: keys.key(number),
@@ -98,7 +103,13 @@ impl Node {
     }
 
     /// Starts a replica from the node's disk, with the ledger at the stable checkpoint.
-    pub fn begin(&mut self, chain: ChainId, config: Config, secret: u64, now: Time) -> (Rbft, Vec<Output>) {
+    pub fn begin(
+        &mut self,
+        chain: ChainId,
+        config: Config,
+        secret: u64,
+        now: Time,
+    ) -> (Rbft, Vec<Output>) {
         let stable = self.disk.low();
         self.ledger = self
             .snapshots
@@ -115,14 +126,28 @@ impl Node {
             done: self.ledger.has_all_of(batch),
         };
         let batches = self.batches.iter().map(known).collect();
-        let outputs = replica.step(now, Input::Start { secret: Nonce(secret), change, batches });
+        let outputs = replica.step(
+            now,
+            Input::Start {
+                secret: Nonce(secret),
+                change,
+                batches,
+            },
+        );
         (replica, outputs)
     }
 
     /// Records that the requests in a batch must eventually be executed.
     pub fn takes(&mut self, batch: &Batch) {
-        let plain = |request| if let Request::Plain(n) = request { Some(n) } else { None };
-        self.taken.extend(decode(&batch.payload).into_iter().filter_map(plain));
+        let plain = |request| {
+            if let Request::Plain(n) = request {
+                Some(n)
+            } else {
+                None
+            }
+        };
+        self.taken
+            .extend(decode(&batch.payload).into_iter().filter_map(plain));
     }
 
     /// Returns a signer for this node's key.
@@ -133,7 +158,11 @@ impl Node {
 
     /// Returns the stored batches whose requests have all been executed.
     pub fn done(&self) -> Vec<Digest> {
-        self.batches.iter().filter(|(_, b)| self.ledger.has_all_of(b)).map(|(digest, _)| *digest).collect()
+        self.batches
+            .iter()
+            .filter(|(_, b)| self.ledger.has_all_of(b))
+            .map(|(digest, _)| *digest)
+            .collect()
     }
 
     /// Crashes the node. Only the first `torn` unsynced records survive, and are returned.
@@ -149,7 +178,10 @@ impl Node {
             let read = Record::decode(&record.encode()).expect("an encoded record should decode");
             compacted.apply(&read);
         }
-        assert_eq!(compacted, self.disk, "the compacted log replays to a different state");
+        assert_eq!(
+            compacted, self.disk,
+            "the compacted log replays to a different state"
+        );
         self.executed_at = 0;
         self.outbox = Outbox::default();
         self.syncing = 0;

@@ -128,7 +128,11 @@ pub struct Report {
 
 impl Default for Report {
     fn default() -> Self {
-        Self { size: 0, counts: vec![0; Count::ALL.len()], violation: None }
+        Self {
+            size: 0,
+            counts: vec![0; Count::ALL.len()],
+            violation: None,
+        }
     }
 }
 
@@ -149,7 +153,10 @@ impl IndexMut<Count> for Report {
 impl Report {
     /// Creates an empty report for `size` validators.
     pub fn of(size: usize) -> Self {
-        Self { size, ..Self::default() }
+        Self {
+            size,
+            ..Self::default()
+        }
     }
 
     /// Adds the counters of another run.
@@ -161,14 +168,21 @@ impl Report {
 
     /// Describes each counter that is below its required minimum.
     pub fn below_the_floor(&self) -> Vec<String> {
-        let below = Count::ALL.iter().filter(|count| self[**count] < count.floor());
-        below.map(|c| format!("{} {}, expected at least {}", self[*c], c.word(), c.floor())).collect()
+        let below = Count::ALL
+            .iter()
+            .filter(|count| self[**count] < count.floor());
+        below
+            .map(|c| format!("{} {}, expected at least {}", self[*c], c.word(), c.floor()))
+            .collect()
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let all: Vec<String> = Count::ALL.iter().map(|c| format!("{} {}", self[*c], c.word())).collect();
+        let all: Vec<String> = Count::ALL
+            .iter()
+            .map(|c| format!("{} {}", self[*c], c.word()))
+            .collect();
         f.write_str(&all.join(", "))
     }
 }

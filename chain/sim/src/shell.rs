@@ -23,7 +23,12 @@ impl World {
     }
 
     fn write(&mut self, index: usize, record: Record) {
-        self.trace(|| format!("{index} persists {record:?}").chars().take(300).collect());
+        self.trace(|| {
+            format!("{index} persists {record:?}")
+                .chars()
+                .take(300)
+                .collect()
+        });
         let prepared = matches!(record, Record::Prepared { .. });
         if prepared && !self.healed && self.now >= self.cut.1 {
             let mut rng = self.streams.once(Stream::Node(index));
@@ -45,7 +50,11 @@ impl World {
         node.syncing = node.unsynced.len();
         let (life, doomed) = (node.life, std::mem::take(&mut node.doomed));
         let mut rng = self.streams.once(Stream::Node(index));
-        let ms = if self.mix.sync_ms == 0 { 0 } else { rng.roll(self.mix.sync_ms + 1) };
+        let ms = if self.mix.sync_ms == 0 {
+            0
+        } else {
+            rng.roll(self.mix.sync_ms + 1)
+        };
         self.report[Count::SlowSyncs] += u64::from(ms > self.mix.delay_ms);
         if doomed {
             let amid = rng.roll(ms + 1);
@@ -95,9 +104,19 @@ impl World {
                 }
             }
             Output::StoreBatch(_, batch) => {
-                let ms = self.streams.of(Stream::Node(index)).roll(self.mix.sync_ms + 2);
+                let ms = self
+                    .streams
+                    .of(Stream::Node(index))
+                    .roll(self.mix.sync_ms + 2);
                 let life = self.nodes[index].life;
-                self.later(ms, Event::BatchSynced { node: index, life, batch: Box::new(batch) });
+                self.later(
+                    ms,
+                    Event::BatchSynced {
+                        node: index,
+                        life,
+                        batch: Box::new(batch),
+                    },
+                );
             }
             Output::Busy(_) => self.report[Count::Busy] += 1,
             Output::DropBatch(digest) => {
@@ -108,14 +127,22 @@ impl World {
             Output::SyncState(certificate) => {
                 let node = &mut self.nodes[index];
                 // A repeated request for the same checkpoint starts no second search.
-                if node.fetching.replace(certificate.vote.sequence) != Some(certificate.vote.sequence) {
+                if node.fetching.replace(certificate.vote.sequence)
+                    != Some(certificate.vote.sequence)
+                {
                     self.look_for_state(index, certificate);
                 }
             }
             Output::Rejoin(nonce) => {
                 let key = self.nodes[index].key;
                 self.requests += 1;
-                self.submit(index, &[Request::Rejoin(key, nonce), Request::Plain(self.requests - 1)]);
+                self.submit(
+                    index,
+                    &[
+                        Request::Rejoin(key, nonce),
+                        Request::Plain(self.requests - 1),
+                    ],
+                );
             }
             Output::Evidence(evidence) => {
                 self.report[Count::Evidence] += 1;
@@ -126,7 +153,9 @@ impl World {
                     .and_then(|key| self.by_key.get(&key))
                     .is_some_and(|n| self.nodes[*n].byzantine);
                 if !guilty && !self.nodes[index].byzantine {
-                    self.watch.fail(format!("node {index} accused a correct validator: {evidence:?}"));
+                    self.watch.fail(format!(
+                        "node {index} accused a correct validator: {evidence:?}"
+                    ));
                 }
             }
             Output::Diverged { sequence, .. } => {
@@ -151,7 +180,12 @@ impl World {
     }
 
     pub(super) fn execute(&mut self, index: usize, block: &Committed) {
-        self.trace(|| format!("{index} executes {} {:?}", block.proposal.sequence, block.proposal.batches));
+        self.trace(|| {
+            format!(
+                "{index} executes {} {:?}",
+                block.proposal.sequence, block.proposal.batches
+            )
+        });
         let node = &mut self.nodes[index];
         if block.proposal.sequence <= node.ledger.sequence {
             // A state transfer has already covered this block.
@@ -159,38 +193,53 @@ impl World {
         }
         if block.proposal.sequence != node.ledger.sequence.next() {
             if !node.byzantine {
-                self.watch
-                    .fail(format!("node {index} executed block {} out of order", block.proposal.sequence));
+                self.watch.fail(format!(
+                    "node {index} executed block {} out of order",
+                    block.proposal.sequence
+                ));
             }
             return;
         }
         let correct = !node.byzantine;
         if let Some(batch) = self.find_forged_batch(index, block).filter(|_| correct) {
-            self.watch
-                .fail(format!("node {index} executed a batch that its origin never created: {batch:?}"));
+            self.watch.fail(format!(
+                "node {index} executed a batch that its origin never created: {batch:?}"
+            ));
         }
         let node = &mut self.nodes[index];
         if correct {
             let bound = self.archive_up_to + self.config.archive_bound;
-            self.watch.within_the_archive(index, block.proposal.sequence, bound);
+            self.watch
+                .within_the_archive(index, block.proposal.sequence, bound);
             self.watch.executes(node, block, &self.chain, &node.batches);
             if let Some(spec) = &mut self.spec {
                 spec.executes(index, block);
             }
         }
-        let there = block.proposal.batches.iter().all(|digest| node.batches.contains_key(digest));
+        let there = block
+            .proposal
+            .batches
+            .iter()
+            .all(|digest| node.batches.contains_key(digest));
         if !there {
             return;
         }
         let digest = block.proposal.digest(&self.chain);
         node.ledger.execute(block, &node.batches, &digest);
-        let (sequence, state, change) =
-            (node.ledger.sequence, node.ledger.digest, node.ledger.change.clone());
+        let (sequence, state, change) = (
+            node.ledger.sequence,
+            node.ledger.digest,
+            node.ledger.change.clone(),
+        );
         // As in the real ledger, empty and small blocks have checkpoints of their own.
         let is_extra = self.has_extra_checkpoints && block.proposal.batches.len() <= 1;
         if is_extra {
-            node.replica.iter_mut().for_each(|replica| replica.request_checkpoint(sequence));
-            self.spec.iter_mut().for_each(|spec| spec.allow_checkpoint(sequence));
+            node.replica
+                .iter_mut()
+                .for_each(|replica| replica.request_checkpoint(sequence));
+            self.spec
+                .iter_mut()
+                .for_each(|spec| spec.allow_checkpoint(sequence));
         }
         if is_extra || sequence.0.is_multiple_of(self.config.checkpoint_interval) {
             node.snapshots.insert(sequence, node.ledger.clone());
@@ -205,23 +254,45 @@ impl World {
             self.watch.has_state(index, sequence, state);
         }
         let done = node.done();
-        let input = Input::Executed { sequence, state, change, done };
+        let input = Input::Executed {
+            sequence,
+            state,
+            change,
+            done,
+        };
         if self.mix.execute_ms == 0 {
             return self.step(index, input);
         }
-        let ms = self.streams.of(Stream::Node(index)).roll(self.mix.execute_ms + 1);
+        let ms = self
+            .streams
+            .of(Stream::Node(index))
+            .roll(self.mix.execute_ms + 1);
         let node = &mut self.nodes[index];
         node.executed_at = node.executed_at.max(self.now) + ms;
         let (at, life) = (node.executed_at, node.life);
-        self.at(at, Event::Executed { node: index, life, input: Box::new(input) });
+        self.at(
+            at,
+            Event::Executed {
+                node: index,
+                life,
+                input: Box::new(input),
+            },
+        );
     }
 
     /// Returns a batch of the block that names a correct validator as its origin, but that this validator
     /// never created.
     fn find_forged_batch(&self, index: usize, block: &Committed) -> Option<Digest> {
-        let held = block.proposal.batches.iter().filter_map(|digest| self.nodes[index].batches.get(digest));
+        let held = block
+            .proposal
+            .batches
+            .iter()
+            .filter_map(|digest| self.nodes[index].batches.get(digest));
         let made = |batch: &Batch| {
-            let lies = self.by_key.get(&batch.origin).is_some_and(|n| self.nodes[*n].byzantine);
+            let lies = self
+                .by_key
+                .get(&batch.origin)
+                .is_some_and(|n| self.nodes[*n].byzantine);
             lies || self.made.contains(&batch.digest())
         };
         held.filter(|batch| !made(batch)).map(Batch::digest).next()
@@ -231,18 +302,34 @@ impl World {
     fn look_for_state(&mut self, index: usize, certificate: Certificate) {
         let ms = 5 + self.streams.of(Stream::Node(index)).roll(200);
         let life = self.nodes[index].life;
-        self.later(ms, Event::Update { node: index, life, certificate: Box::new(certificate) });
+        self.later(
+            ms,
+            Event::Update {
+                node: index,
+                life,
+                certificate: Box::new(certificate),
+            },
+        );
     }
 
     /// Fetches a checkpoint's state from the archive, or from a reachable peer that has it or claims to.
     /// Rejects a state with the wrong digest.
     fn ask_for_state(&mut self, index: usize, certificate: &Certificate) -> Option<Ledger> {
         let wanted = (certificate.vote.sequence, certificate.vote.digest);
-        let apart = |n: usize| self.parted.as_ref().is_some_and(|halves| halves[n] != halves[index]);
+        let apart = |n: usize| {
+            self.parted
+                .as_ref()
+                .is_some_and(|halves| halves[n] != halves[index])
+        };
         let has = |n: &Node| n.byzantine || n.snapshots.contains_key(&wanted.0);
-        let within_reach = |n: &&Node| n.index != index && n.replica.is_some() && !apart(n.index) && has(n);
-        let mut sources: Vec<Option<usize>> =
-            self.nodes.iter().filter(within_reach).map(|n| Some(n.index)).collect();
+        let within_reach =
+            |n: &&Node| n.index != index && n.replica.is_some() && !apart(n.index) && has(n);
+        let mut sources: Vec<Option<usize>> = self
+            .nodes
+            .iter()
+            .filter(within_reach)
+            .map(|n| Some(n.index))
+            .collect();
         // The archive is a source too, since archived blocks can be replayed.
         sources.extend((wanted.0.0 <= self.archive_up_to).then_some(None));
         if sources.is_empty() {
@@ -258,7 +345,9 @@ impl World {
             state = self.nodes[peer].snapshots.values().next_back();
             self.report[Count::LiedAboutState] += 1;
         }
-        state.filter(|state| (state.sequence, state.digest) == wanted).cloned()
+        state
+            .filter(|state| (state.sequence, state.digest) == wanted)
+            .cloned()
     }
 
     pub(super) fn update(&mut self, index: usize, certificate: &Certificate) {
@@ -280,7 +369,14 @@ impl World {
             spec.updates(index, sequence);
         }
         let (change, done) = (state.change, node.done());
-        self.step(index, Input::StateSynced { certificate: certificate.clone(), change, done });
+        self.step(
+            index,
+            Input::StateSynced {
+                certificate: certificate.clone(),
+                change,
+                done,
+            },
+        );
     }
 
     pub(super) fn send(&mut self, from: usize, to: To, message: Message) {
@@ -298,9 +394,15 @@ impl World {
             To::One(key) => self.by_key.get(&key).copied().into_iter().collect(),
             To::All => {
                 let Some(replica) = &node.replica else { return };
-                let seats = replica.set().seats().filter_map(|seat| replica.set().key(seat));
+                let seats = replica
+                    .set()
+                    .seats()
+                    .filter_map(|seat| replica.set().key(seat));
                 let others = seats.filter(|key| **key != node.key);
-                others.filter_map(|key| self.by_key.get(key)).copied().collect()
+                others
+                    .filter_map(|key| self.by_key.get(key))
+                    .copied()
+                    .collect()
             }
         };
         for receiver in receivers {
@@ -318,7 +420,13 @@ impl World {
         {
             let mut rng = self.streams.once(Stream::Lie(from));
             let (view, stable, window) = (replica.view(), replica.stable(), self.config.window());
-            let at = Standpoint { set: replica.set(), key: node.key, view, stable, window };
+            let at = Standpoint {
+                set: replica.set(),
+                key: node.key,
+                view,
+                stable,
+                window,
+            };
             let said = adversary.says(message.clone(), to, &at, &mut rng);
             if said.acts.is_empty() || self.faults.strikes(FaultKind::Lie, from) {
                 said.acts.iter().for_each(|act| self.report[*act] += 1);
@@ -329,8 +437,13 @@ impl World {
     }
 
     pub(super) fn transmit(&mut self, from: usize, to: usize, message: Message) {
-        let Some(to) = self.audience(from, to) else { return };
-        let apart = self.parted.as_ref().is_some_and(|halves| halves[from] != halves[to]);
+        let Some(to) = self.audience(from, to) else {
+            return;
+        };
+        let apart = self
+            .parted
+            .as_ref()
+            .is_some_and(|halves| halves[from] != halves[to]);
         let loss = if self.healed { 0 } else { self.mix.loss };
         let (link, mut rng) = (from << 8 | to, self.streams.once(Stream::Link(from, to)));
         let hushed = !self.healed && self.mix.hushed.contains(&message.kind()) && !rng.one_in(3);
@@ -341,23 +454,41 @@ impl World {
             return;
         }
         let twice = !self.healed && rng.one_in(self.mix.repeat);
-        let copies = if twice && self.faults.strikes(FaultKind::Repeat, link) { 2 } else { 1 };
+        let copies = if twice && self.faults.strikes(FaultKind::Repeat, link) {
+            2
+        } else {
+            1
+        };
         self.report[Count::Repeated] += copies - 1;
         let key = self.nodes[from].key;
         for _ in 0..copies {
-            let most = if self.healed { self.mix.delay_ms.min(20) } else { self.mix.delay_ms };
+            let most = if self.healed {
+                self.mix.delay_ms.min(20)
+            } else {
+                self.mix.delay_ms
+            };
             let ms = 1 + rng.roll(most);
             let before = self.links.entry((from, to)).or_default();
             self.report[Count::Overtaken] += u64::from(*before > self.now + ms);
             *before = self.now + ms;
-            self.later(ms, Event::Deliver { to, from: key, message: Box::new(message.clone()) });
+            self.later(
+                ms,
+                Event::Deliver {
+                    to,
+                    from: key,
+                    message: Box::new(message.clone()),
+                },
+            );
         }
     }
 
     pub(super) fn submit(&mut self, index: usize, requests: &[Request]) {
         let node = &self.nodes[index];
         let batch = Batch::sign(&self.chain, node.key, encode(requests), &*node.signer());
-        let in_seat = node.replica.as_ref().is_some_and(|r| r.set().seat_of(&node.key).is_some());
+        let in_seat = node
+            .replica
+            .as_ref()
+            .is_some_and(|r| r.set().seat_of(&node.key).is_some());
         if !in_seat {
             return;
         }

@@ -40,11 +40,18 @@ impl Shrunk {
                 return false;
             }
             self.runs += 1;
-            let run = Run { order, only: Some(rest.clone()), ..self.run };
+            let run = Run {
+                order,
+                only: Some(rest.clone()),
+                ..self.run
+            };
             let (report, struck) = run_with(&run);
             if let Some(violation) = report.violation {
                 // Also drop the faults that no longer occurred.
-                self.run = Run { only: Some(struck.into_iter().collect()), ..run };
+                self.run = Run {
+                    only: Some(struck.into_iter().collect()),
+                    ..run
+                };
                 self.violation = violation;
                 return true;
             }
@@ -56,22 +63,43 @@ impl Shrunk {
 /// Removes faults from a seed's run while it still fails, using at most `most` runs. Returns `None` if the
 /// seed does not fail.
 pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
-    let run = Run { seed, bug, ..Run::default() };
+    let run = Run {
+        seed,
+        bug,
+        ..Run::default()
+    };
     let (report, struck) = run_with(&run);
     let violation = report.violation?;
     let kept: BTreeSet<Fault> = struck.into_iter().collect();
     let (of, mut size) = (kept.len(), kept.len().div_ceil(2));
-    let mut shrunk = Shrunk { run: Run { only: Some(kept), ..run }, of, runs: 1, violation };
+    let mut shrunk = Shrunk {
+        run: Run {
+            only: Some(kept),
+            ..run
+        },
+        of,
+        runs: 1,
+        violation,
+    };
     let kinds: BTreeSet<_> = shrunk.kept().iter().map(|fault| fault.kind).collect();
     for kind in kinds {
-        let rest = shrunk.kept().iter().filter(|f| f.kind != kind).copied().collect();
+        let rest = shrunk
+            .kept()
+            .iter()
+            .filter(|f| f.kind != kind)
+            .copied()
+            .collect();
         shrunk.still_fails_with(&rest, ORDERS[0], most);
     }
     while size > 0 && shrunk.runs < most {
         let (mut at, mut less) = (0, false);
         while at < shrunk.kept().len() && shrunk.runs < most {
             let gone = at..at + size;
-            let left = shrunk.kept().iter().enumerate().filter(|(n, _)| !gone.contains(n));
+            let left = shrunk
+                .kept()
+                .iter()
+                .enumerate()
+                .filter(|(n, _)| !gone.contains(n));
             let rest = left.map(|(_, fault)| *fault).collect();
             if shrunk.still_fails_with(&rest, ORDERS[1], most) {
                 less = true;
@@ -80,7 +108,11 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
             }
         }
         // Repeat the last pass after any removal, since other faults may have become unnecessary.
-        size = if size == 1 && less { 1 } else { size.min(shrunk.kept().len()) / 2 };
+        size = if size == 1 && less {
+            1
+        } else {
+            size.min(shrunk.kept().len()) / 2
+        };
     }
     Some(shrunk)
 }

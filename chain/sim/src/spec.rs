@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_rbft::{
-    Certificate, ChainId, Checker, Committed, Digest, Message, NewView, PqcEntry, Proposal, PublicKey,
-    Record, Seat, Sequence, SignedVote, ValidatorSet, View, ViewChange, Vote, VoteKind,
+    Certificate, ChainId, Checker, Committed, Digest, Message, NewView, PqcEntry, Proposal,
+    PublicKey, Record, Seat, Sequence, SignedVote, ValidatorSet, View, ViewChange, Vote, VoteKind,
 };
 
 /// Returns the primary of a view: validators take turns in index order.
@@ -104,7 +104,9 @@ impl Spec {
 
     fn quorum(&self, epoch: u64) -> usize {
         // More than (n + f) / 2 with f = (n - 1) / 3, so that any two quorums share a correct validator.
-        self.sets.get(&epoch).map_or(usize::MAX, |set| (set.size() + (set.size() - 1) / 3) / 2 + 1)
+        self.sets.get(&epoch).map_or(usize::MAX, |set| {
+            (set.size() + (set.size() - 1) / 3) / 2 + 1
+        })
     }
 
     // Recording the contents of messages.
@@ -115,19 +117,31 @@ impl Spec {
 
     fn learn_proposal(&mut self, proposal: &Proposal) {
         let digest = proposal.digest(&self.chain);
-        self.proposals.entry(digest).or_insert_with(|| proposal.clone());
+        self.proposals
+            .entry(digest)
+            .or_insert_with(|| proposal.clone());
     }
 
     fn learn_new_view(&mut self, node: usize, new_view: &NewView) {
-        new_view.changes.iter().for_each(|change| self.learn_change(change));
+        new_view
+            .changes
+            .iter()
+            .for_each(|change| self.learn_change(change));
         if let Some(beginning) = self.beginning(new_view) {
             let place = (new_view.epoch.0, new_view.view.0);
-            self.history(node).begun.entry(place).or_default().push(beginning);
+            self.history(node)
+                .begun
+                .entry(place)
+                .or_default()
+                .push(beginning);
         }
     }
 
     fn learn_change(&mut self, change: &ViewChange) {
-        change.prepared.iter().for_each(|prepared| self.learn_proposal(&prepared.proposal));
+        change
+            .prepared
+            .iter()
+            .for_each(|prepared| self.learn_proposal(&prepared.proposal));
     }
 
     fn learn_entry(&mut self, node: usize, entry: &PqcEntry) {
@@ -136,7 +150,10 @@ impl Spec {
             self.history(node).proposed.insert(vote.vote);
             self.learn_vote(node, vote);
         }
-        entry.votes.iter().for_each(|vote| self.learn_vote(node, vote));
+        entry
+            .votes
+            .iter()
+            .for_each(|vote| self.learn_vote(node, vote));
         if let Some(certificate) = &entry.committed {
             let block = (entry.proposal.sequence, entry.proposal.digest(&self.chain));
             self.history(node).proven.insert(block);
@@ -155,10 +172,16 @@ impl Spec {
                 self.learn_vote(node, vote);
             }
             Message::ViewChange(change) => self.learn_change(change),
-            Message::NewView(new_view) | Message::Negotiated { new_view: Some(new_view), .. } => {
+            Message::NewView(new_view)
+            | Message::Negotiated {
+                new_view: Some(new_view),
+                ..
+            } => {
                 self.learn_new_view(node, new_view);
             }
-            Message::Pqc(entries) => entries.iter().for_each(|entry| self.learn_entry(node, entry)),
+            Message::Pqc(entries) => entries
+                .iter()
+                .for_each(|entry| self.learn_entry(node, entry)),
             _ => {}
         }
     }
@@ -168,10 +191,18 @@ impl Spec {
     fn beginning(&self, new_view: &NewView) -> Option<Beginning> {
         let epoch = new_view.epoch.0;
         let base = *self.bases.get(&epoch)?;
-        let stable = new_view.changes.iter().filter_map(|c| Some(c.stable.as_ref()?.vote.sequence.0)).max();
+        let stable = new_view
+            .changes
+            .iter()
+            .filter_map(|c| Some(c.stable.as_ref()?.vote.sequence.0))
+            .max();
         let low = base.max(stable.unwrap_or(0));
         let prepared = || new_view.changes.iter().flat_map(|c| &c.prepared);
-        let high = prepared().map(|p| p.proposal.sequence.0).max().unwrap_or(low).max(low);
+        let high = prepared()
+            .map(|p| p.proposal.sequence.0)
+            .max()
+            .unwrap_or(low)
+            .max(low);
         let of = |n: u64| {
             let here = prepared().filter(|p| p.proposal.sequence.0 == n);
             match here.max_by_key(|p| p.certificate.vote.view) {
@@ -179,28 +210,48 @@ impl Spec {
                 None => Proposal::null(new_view.epoch, Sequence(n)).digest(&self.chain),
             }
         };
-        Some(Beginning { high, again: (low + 1..=high).map(|n| (n, of(n))).collect() })
+        Some(Beginning {
+            high,
+            again: (low + 1..=high).map(|n| (n, of(n))).collect(),
+        })
     }
 
     /// Checks that a certificate has a quorum of valid signatures, and that each correct signer really cast
     /// the vote.
     fn check_certificate(&mut self, node: usize, certificate: &Certificate) {
-        let Some(set) = self.sets.get(&certificate.vote.epoch.0).cloned() else { return };
-        let (said, seats) = (certificate.vote.signing_bytes(&self.chain), certificate.seats());
+        let Some(set) = self.sets.get(&certificate.vote.epoch.0).cloned() else {
+            return;
+        };
+        let (said, seats) = (
+            certificate.vote.signing_bytes(&self.chain),
+            certificate.seats(),
+        );
         let signed: BTreeSet<Seat> = seats
             .zip(&certificate.signatures)
-            .filter(|(seat, s)| set.key(*seat).is_some_and(|key| self.checker.check(key, &said, s)))
+            .filter(|(seat, s)| {
+                set.key(*seat)
+                    .is_some_and(|key| self.checker.check(key, &said, s))
+            })
             .map(|(seat, _)| seat)
             .collect();
         if signed.len() < self.quorum(certificate.vote.epoch.0) {
             self.fail(
                 node,
-                format_args!("accepted a certificate with only {} valid signatures", signed.len()),
+                format_args!(
+                    "accepted a certificate with only {} valid signatures",
+                    signed.len()
+                ),
             );
         }
         for seat in certificate.seats() {
-            let Some(who) = set.key(seat).and_then(|key| self.correct.get(key)).copied() else { continue };
-            if !self.histories.get(&who).is_some_and(|h| h.own.contains(&certificate.vote)) {
+            let Some(who) = set.key(seat).and_then(|key| self.correct.get(key)).copied() else {
+                continue;
+            };
+            if !self
+                .histories
+                .get(&who)
+                .is_some_and(|h| h.own.contains(&certificate.vote))
+            {
                 self.fail(
                     node,
                     format_args!(
@@ -255,13 +306,22 @@ impl Spec {
             }
             Record::Stable(certificate) => {
                 // The node may have crashed between casting its checkpoint vote and sending it.
-                if self.histories.get(&node).is_some_and(|h| h.executed >= certificate.vote.sequence) {
+                if self
+                    .histories
+                    .get(&node)
+                    .is_some_and(|h| h.executed >= certificate.vote.sequence)
+                {
                     self.history(node).own.insert(certificate.vote);
                 }
                 self.check_certificate(node, certificate);
-                let Vote { sequence, digest, .. } = certificate.vote;
+                let Vote {
+                    sequence, digest, ..
+                } = certificate.vote;
                 if *self.stable.entry(sequence).or_insert(digest) != digest {
-                    self.fail(node, format_args!("a conflicting stable checkpoint at sequence {sequence}"));
+                    self.fail(
+                        node,
+                        format_args!("a conflicting stable checkpoint at sequence {sequence}"),
+                    );
                 }
             }
             Record::Epoch { set, base, .. } => self.begins(node, set, base.0),
@@ -272,14 +332,22 @@ impl Spec {
     fn begins(&mut self, node: usize, set: &ValidatorSet, base: u64) {
         let epoch = set.epoch().0;
         if *self.bases.entry(epoch).or_insert(base) != base {
-            self.fail(node, format_args!("started epoch {epoch} at a different sequence than other nodes"));
+            self.fail(
+                node,
+                format_args!("started epoch {epoch} at a different sequence than other nodes"),
+            );
         }
         self.sets.entry(epoch).or_insert_with(|| set.clone());
         let late = |vote: &&Vote| vote.epoch.0 < epoch && vote.sequence.0 > base;
-        let late: Option<(usize, Vote)> =
-            self.histories.iter().find_map(|(who, h)| Some((*who, *h.own.iter().find(late)?)));
+        let late: Option<(usize, Vote)> = self
+            .histories
+            .iter()
+            .find_map(|(who, h)| Some((*who, *h.own.iter().find(late)?)));
         if let Some((who, vote)) = late {
-            self.fail(who, format_args!("cast {vote:?} after the end of its epoch at sequence {base}"));
+            self.fail(
+                who,
+                format_args!("cast {vote:?} after the end of its epoch at sequence {base}"),
+            );
         }
     }
 
@@ -297,12 +365,17 @@ impl Spec {
         let history = self.history(node);
         history.executed = sequence;
         let seen = |(vote, seats): (&Vote, &u64)| {
-            let about = (vote.kind, vote.sequence, vote.digest) == (VoteKind::Commit, sequence, digest);
+            let about =
+                (vote.kind, vote.sequence, vote.digest) == (VoteKind::Commit, sequence, digest);
             about && seats.count_ones() as usize >= quorum
         };
-        let committed = history.votes.iter().any(seen) || history.proven.contains(&(sequence, digest));
+        let committed =
+            history.votes.iter().any(seen) || history.proven.contains(&(sequence, digest));
         if !committed {
-            self.fail(node, format_args!("executed block {sequence} without a quorum of commits"));
+            self.fail(
+                node,
+                format_args!("executed block {sequence} without a quorum of commits"),
+            );
         }
     }
 
@@ -327,18 +400,32 @@ impl Spec {
     // Rules for outgoing messages.
 
     fn judge_proposal(&mut self, node: usize, proposal: &Proposal, vote: &SignedVote) {
-        let Vote { epoch, view, sequence, .. } = vote.vote;
+        let Vote {
+            epoch,
+            view,
+            sequence,
+            ..
+        } = vote.vote;
         let set = self.sets.get(&epoch.0);
         if set.is_none_or(|set| primary(set, view) != vote.seat) {
             self.fail(
                 node,
-                format_args!("proposed sequence {sequence} in view {view} without being its primary"),
+                format_args!(
+                    "proposed sequence {sequence} in view {view} without being its primary"
+                ),
             );
         }
         let history = self.history(node);
-        if let Some(missing) = proposal.batches.iter().find(|b| !history.stored.contains(b)) {
+        if let Some(missing) = proposal
+            .batches
+            .iter()
+            .find(|b| !history.stored.contains(b))
+        {
             let missing = *missing;
-            self.fail(node, format_args!("proposed sequence {sequence} without storing batch {missing}"));
+            self.fail(
+                node,
+                format_args!("proposed sequence {sequence} without storing batch {missing}"),
+            );
         }
     }
 
@@ -354,8 +441,15 @@ impl Spec {
             VoteKind::Prepare => self.judge_prepare(node, &v),
             VoteKind::Commit => {
                 let quorum = self.quorum(v.epoch.0);
-                let prepare = Vote { kind: VoteKind::Prepare, ..v };
-                let seats = self.history(node).votes.get(&prepare).map_or(0, |s| s.count_ones() as usize);
+                let prepare = Vote {
+                    kind: VoteKind::Prepare,
+                    ..v
+                };
+                let seats = self
+                    .history(node)
+                    .votes
+                    .get(&prepare)
+                    .map_or(0, |s| s.count_ones() as usize);
                 if seats < quorum {
                     self.fail(node, format_args!("cast {v:?} with only {seats} prepares"));
                 }
@@ -380,7 +474,10 @@ impl Spec {
         let asked = history.asked.get(&v.epoch.0).copied().unwrap_or(0);
         history.own.insert(v);
         if v.kind != VoteKind::Checkpoint && v.view.0 < asked {
-            self.fail(node, format_args!("cast {v:?} after requesting view {asked}"));
+            self.fail(
+                node,
+                format_args!("cast {v:?} after requesting view {asked}"),
+            );
         }
         let end = self.bases.get(&(v.epoch.0 + 1)).copied();
         if end.is_some_and(|end| v.sequence.0 > end) {
@@ -391,23 +488,45 @@ impl Spec {
     /// Checks a prepare vote. It must be for a pre-prepare in a view that has started, or for a proposal from
     /// the `NewView`, and all its batches must be stored.
     fn judge_prepare(&mut self, node: usize, vote: &Vote) {
-        let Vote { epoch, view, sequence, digest, .. } = *vote;
+        let Vote {
+            epoch,
+            view,
+            sequence,
+            digest,
+            ..
+        } = *vote;
         let null = Proposal::null(epoch, sequence).digest(&self.chain) == digest;
         let proposal = self.proposals.get(&digest).cloned();
         let history = self.history(node);
-        let missing = proposal.iter().flat_map(|p| &p.batches).find(|b| !history.stored.contains(b)).copied();
-        let begun = history.begun.get(&(epoch.0, view.0)).map(Vec::as_slice).unwrap_or_default();
-        let again = begun.iter().any(|b| b.again.get(&sequence.0) == Some(&digest));
-        let fresh =
-            history.proposed.contains(vote) && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.high));
+        let missing = proposal
+            .iter()
+            .flat_map(|p| &p.batches)
+            .find(|b| !history.stored.contains(b))
+            .copied();
+        let begun = history
+            .begun
+            .get(&(epoch.0, view.0))
+            .map(Vec::as_slice)
+            .unwrap_or_default();
+        let again = begun
+            .iter()
+            .any(|b| b.again.get(&sequence.0) == Some(&digest));
+        let fresh = history.proposed.contains(vote)
+            && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.high));
         if proposal.is_none() && !null {
             self.fail(node, format_args!("cast {vote:?} for an unknown proposal"));
         }
         if let Some(missing) = missing {
-            self.fail(node, format_args!("cast {vote:?} without storing batch {missing}"));
+            self.fail(
+                node,
+                format_args!("cast {vote:?} without storing batch {missing}"),
+            );
         }
         if !again && !fresh {
-            self.fail(node, format_args!("cast {vote:?} without a pre-prepare for it in that view"));
+            self.fail(
+                node,
+                format_args!("cast {vote:?} without a pre-prepare for it in that view"),
+            );
         }
     }
 
@@ -424,18 +543,24 @@ impl Spec {
         let asked = history.asked.entry(epoch).or_default();
         *asked = view.max(*asked);
         let owns = |vote: &Vote| {
-            let mut here = change.prepared.iter().filter(|p| p.proposal.sequence == vote.sequence);
+            let mut here = change
+                .prepared
+                .iter()
+                .filter(|p| p.proposal.sequence == vote.sequence);
             here.any(|p| p.certificate.vote.view >= vote.view)
         };
         // Only earlier views count: votes in the requested view may already be on disk when this message is
         // sent.
-        let earlier = |v: &&Vote| v.kind == VoteKind::Commit && v.epoch.0 == epoch && v.view.0 < view;
+        let earlier =
+            |v: &&Vote| v.kind == VoteKind::Commit && v.epoch.0 == epoch && v.view.0 < view;
         let mut bound = history.own.iter().filter(earlier);
         let hidden = bound.find(|v| v.sequence.0 > low && !owns(v)).copied();
         if let Some(vote) = hidden {
             self.fail(
                 node,
-                format_args!("requested view {view} without a prepared certificate for its {vote:?}"),
+                format_args!(
+                    "requested view {view} without a prepared certificate for its {vote:?}"
+                ),
             );
         }
     }
@@ -443,19 +568,31 @@ impl Spec {
     /// Checks that a `NewView` has a quorum of `ViewChange` messages for its view. A backup may only relay
     /// one that it received.
     fn judge_new_view(&mut self, node: usize, new_view: &NewView) {
-        let Some(set) = self.sets.get(&new_view.epoch.0).cloned() else { return };
+        let Some(set) = self.sets.get(&new_view.epoch.0).cloned() else {
+            return;
+        };
         let seats: BTreeSet<_> = new_view.changes.iter().map(|c| c.seat).collect();
-        let all_for_it =
-            new_view.changes.iter().all(|c| (c.epoch, c.view) == (new_view.epoch, new_view.view));
+        let all_for_it = new_view
+            .changes
+            .iter()
+            .all(|c| (c.epoch, c.view) == (new_view.epoch, new_view.view));
         if seats.len() < set.quorum() || !all_for_it {
-            self.fail(node, format_args!("started view {} without a quorum", new_view.view));
+            self.fail(
+                node,
+                format_args!("started view {} without a quorum", new_view.view),
+            );
         }
-        let primary = set.key(primary(&set, new_view.view)).and_then(|key| self.correct.get(key));
+        let primary = set
+            .key(primary(&set, new_view.view))
+            .and_then(|key| self.correct.get(key));
         let place = (new_view.epoch.0, new_view.view.0);
         if primary != Some(&node) && !self.history(node).begun.contains_key(&place) {
             self.fail(
                 node,
-                format_args!("relayed a NewView for view {} that it never received", new_view.view),
+                format_args!(
+                    "relayed a NewView for view {} that it never received",
+                    new_view.view
+                ),
             );
         }
         self.learn_new_view(node, new_view);

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use wmall_rbft::{
-    ChainId, Config, Digest, Durable, Epoch, Input, Message, Nonce, Output, PublicKey, Rbft, Record, Rules,
-    SetChange, Time, ValidatorSet, verify,
+    ChainId, Config, Digest, Durable, Epoch, Input, Message, Nonce, Output, PublicKey, Rbft,
+    Record, Rules, SetChange, Time, ValidatorSet, verify,
 };
 
 use crate::arbitrary::{Any, Believes, state};
@@ -35,31 +35,75 @@ impl Stormed {
         let mut rng = Rng::new(seed);
         let size = rng.pick(&[4u64, 5, 7, 10]);
         let keys: Vec<PublicKey> = (0..size).map(|n| [n as u8 + 1; 32]).collect();
-        let set = ValidatorSet::new(Epoch(0), keys.clone()).expect("the keys should form a valid set");
-        let config = Config { checkpoint_interval: rng.pick(&[1, 2, 10]), ..Config::default() };
+        let set =
+            ValidatorSet::new(Epoch(0), keys.clone()).expect("the keys should form a valid set");
+        let config = Config {
+            checkpoint_interval: rng.pick(&[1, 2, 10]),
+            ..Config::default()
+        };
         let (chain, mut disk) = (ChainId(Digest([3; 32])), Durable::new(set));
         if rng.one_in(5) {
             disk.apply(&Record::Amnesia(Nonce(seed)));
         }
-        let replica = Rbft::new(chain, config, (keys[0], Box::new(StubSigner(keys[0]))), disk.clone())
-            .expect("the configuration should be valid");
-        let inputs = [Input::Start { secret: Nonce(seed), change: None, batches: Vec::new() }].into();
+        let replica = Rbft::new(
+            chain,
+            config,
+            (keys[0], Box::new(StubSigner(keys[0]))),
+            disk.clone(),
+        )
+        .expect("the configuration should be valid");
+        let inputs = [Input::Start {
+            secret: Nonce(seed),
+            change: None,
+            batches: Vec::new(),
+        }]
+        .into();
         let (asked, said) = (Nonce(0), BTreeMap::new());
-        Self { chain, config, rng, keys, replica, disk, now: 0, asked, change: None, inputs, said }
+        Self {
+            chain,
+            config,
+            rng,
+            keys,
+            replica,
+            disk,
+            now: 0,
+            asked,
+            change: None,
+            inputs,
+            said,
+        }
     }
 
     /// Delivers one arbitrary message and a tick. Returns the message type, and whether it passed
     /// verification.
     pub fn hear(&mut self) -> (&'static str, bool) {
         self.now += self.rng.roll(100);
-        let (around, epoch, view) =
-            (self.replica.executed().0, self.replica.epoch().0, self.replica.view().0);
+        let (around, epoch, view) = (
+            self.replica.executed().0,
+            self.replica.epoch().0,
+            self.replica.view().0,
+        );
         let from = self.keys[self.rng.roll(self.keys.len() as u64) as usize];
         let (size, asked, rng) = (self.keys.len() as u64, self.asked, &mut self.rng);
-        let message = Any { chain: &self.chain, size, around, epoch, view, asked, rng }.message(from);
+        let message = Any {
+            chain: &self.chain,
+            size,
+            around,
+            epoch,
+            view,
+            asked,
+            rng,
+        }
+        .message(from);
         let (kind, window) = (message.kind(), self.config.window());
         let (chain, sets) = (&self.chain, &self.disk.sets);
-        let rules = Rules { chain, sets, checker: &Believes, max_batches: 2, window };
+        let rules = Rules {
+            chain,
+            sets,
+            checker: &Believes,
+            max_batches: 2,
+            window,
+        };
         let verified = verify(rules, from, message);
         let taken = verified.is_ok();
         self.inputs.extend(verified.ok().map(Input::Message));
@@ -71,7 +115,10 @@ impl Stormed {
         }
         let bound = 2 * window as usize + 4 + self.keys.len();
         let size = self.replica.log_size();
-        assert!(size <= bound, "the log holds {size} sequences after a {kind} message, above the bound");
+        assert!(
+            size <= bound,
+            "the log holds {size} sequences after a {kind} message, above the bound"
+        );
         (kind, taken)
     }
 
@@ -91,28 +138,47 @@ impl Stormed {
                 if self.change.is_none() && self.rng.one_in(4) {
                     let mut keys = self.keys.clone();
                     keys[1..].rotate_left(1);
-                    let rejoined = self.disk.amnesia.map(|nonce| (self.keys[0], nonce)).into_iter().collect();
+                    let rejoined = self
+                        .disk
+                        .amnesia
+                        .map(|nonce| (self.keys[0], nonce))
+                        .into_iter()
+                        .collect();
                     self.change = Some(SetChange::new(sequence, keys, rejoined).unwrap());
                 }
                 let (state, change) = (state(sequence), self.change.clone());
-                self.inputs.push_back(Input::Executed { sequence, state, change, done: Vec::new() });
+                self.inputs.push_back(Input::Executed {
+                    sequence,
+                    state,
+                    change,
+                    done: Vec::new(),
+                });
                 "execute"
             }
             Output::SyncState(certificate) => {
                 if !self.rng.one_in(4) {
                     let change = self.change.clone();
-                    self.inputs.push_back(Input::StateSynced { certificate, change, done: Vec::new() });
+                    self.inputs.push_back(Input::StateSynced {
+                        certificate,
+                        change,
+                        done: Vec::new(),
+                    });
                 }
                 "update"
             }
             Output::Send { message, .. } => {
-                if let Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } = &message {
+                if let Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } =
+                    &message
+                {
                     self.asked = *nonce;
                 }
                 message.kind()
             }
             Output::Epoch(set) => {
-                self.keys = set.seats().filter_map(|seat| set.key(seat).copied()).collect();
+                self.keys = set
+                    .seats()
+                    .filter_map(|seat| set.key(seat).copied())
+                    .collect();
                 self.change = None;
                 "epoch"
             }

@@ -34,12 +34,20 @@ impl Streams {
     /// Creates the streams of a seed. A different `order` changes only the link and node streams, and so the
     /// timing of messages and disks.
     pub(super) fn new(seed: u64, order: u64) -> Self {
-        Self { seed, order, rng: BTreeMap::new() }
+        Self {
+            seed,
+            order,
+            rng: BTreeMap::new(),
+        }
     }
 
     /// Returns the generator of a stream.
     pub(super) fn of(&mut self, stream: Stream) -> &mut Rng {
-        let other = if matches!(stream, Stream::Link(..) | Stream::Node(_)) { self.order } else { 0 };
+        let other = if matches!(stream, Stream::Link(..) | Stream::Node(_)) {
+            self.order
+        } else {
+            0
+        };
         let seed = self.seed ^ other << 40;
         self.rng.entry(stream).or_insert_with(|| {
             let [kind, a, b] = match stream {

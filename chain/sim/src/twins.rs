@@ -62,7 +62,12 @@ impl World {
 
     /// Moves some nodes from one twin's side to the other's.
     pub(super) fn change_audience(&mut self, rng: &mut Rng) {
-        let fixed: Vec<usize> = self.twins.second.iter().flat_map(|(a, b)| [*a, *b]).collect();
+        let fixed: Vec<usize> = self
+            .twins
+            .second
+            .iter()
+            .flat_map(|(a, b)| [*a, *b])
+            .collect();
         for index in (0..self.nodes.len()).filter(|n| !fixed.contains(n)) {
             if rng.one_in(4) && !self.twins.audience.remove(&index) {
                 self.twins.audience.insert(index);

@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use wmall_rbft::{
-    Batch, Bug, ChainId, Config, Digest, Epoch, Input, Message, PublicKey, Rejected, Rules, Sequence, Time,
-    ValidatorSet, verify,
+    Batch, Bug, ChainId, Config, Digest, Epoch, Input, Message, PublicKey, Rejected, Rules,
+    Sequence, Time, ValidatorSet, verify,
 };
 
 use crate::adversary::Adversary;
@@ -35,16 +35,43 @@ const HEAL_MS: u64 = 300_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Event {
-    Deliver { to: usize, from: PublicKey, message: Box<Message> },
-    Tick { node: usize, life: u64 },
-    Synced { node: usize, life: u64 },
-    BatchSynced { node: usize, life: u64, batch: Box<Batch> },
-    Executed { node: usize, life: u64, input: Box<Input> },
-    Update { node: usize, life: u64, certificate: Box<wmall_rbft::Certificate> },
+    Deliver {
+        to: usize,
+        from: PublicKey,
+        message: Box<Message>,
+    },
+    Tick {
+        node: usize,
+        life: u64,
+    },
+    Synced {
+        node: usize,
+        life: u64,
+    },
+    BatchSynced {
+        node: usize,
+        life: u64,
+        batch: Box<Batch>,
+    },
+    Executed {
+        node: usize,
+        life: u64,
+        input: Box<Input>,
+    },
+    Update {
+        node: usize,
+        life: u64,
+        certificate: Box<wmall_rbft::Certificate>,
+    },
     Client,
     Fault,
-    Crash { node: usize, life: u64 },
-    Restart { node: usize },
+    Crash {
+        node: usize,
+        life: u64,
+    },
+    Restart {
+        node: usize,
+    },
     Archive,
     Heal,
 }
@@ -134,7 +161,14 @@ fn brief(message: &Message) -> String {
 
 /// Runs a seed and returns its report.
 pub fn run(seed: u64, bug: Option<Bug>) -> Report {
-    let mut world = World::new(&Run { seed, bug, ..Run::default() }, Faults::all());
+    let mut world = World::new(
+        &Run {
+            seed,
+            bug,
+            ..Run::default()
+        },
+        Faults::all(),
+    );
     world.go();
     world.finish().0
 }
@@ -154,14 +188,22 @@ pub struct Run {
 
 /// Performs a run, and returns its report and the faults that were injected.
 pub fn run_with(run: &Run) -> (Report, Vec<Fault>) {
-    let faults = run.only.clone().map_or_else(Faults::remembered, Faults::only);
+    let faults = run
+        .only
+        .clone()
+        .map_or_else(Faults::remembered, Faults::only);
     let mut world = World::new(run, faults);
     world.go();
     world.finish()
 }
 
 impl World {
-    fn new(&Run { seed, bug, order, .. }: &Run, faults: Faults) -> Self {
+    fn new(
+        &Run {
+            seed, bug, order, ..
+        }: &Run,
+        faults: Faults,
+    ) -> Self {
         let mut rng = Rng::new(seed);
         let size = SIZES[(seed % SIZES.len() as u64) as usize];
         let config = Config {
@@ -178,16 +220,29 @@ impl World {
             pipeline: [1, 2, 1000, 1000][(seed / SIZES.len() as u64 % 4) as usize],
         };
         let mix = Mix::draw(size, &mut rng);
-        let config =
-            Config { archive_bound: if mix.archive > 0 { 4 * config.window() } else { 100_000 }, ..config };
+        let config = Config {
+            archive_bound: if mix.archive > 0 {
+                4 * config.window()
+            } else {
+                100_000
+            },
+            ..config
+        };
         let chain = ChainId(Digest([3; 32]));
         // Real signatures are slow, so only one in 64 of the small worlds uses them.
-        let keys = if seed / 6 % 64 == 5 && size <= 7 { Keys::Real } else { Keys::Stub };
+        let keys = if seed / 6 % 64 == 5 && size <= 7 {
+            Keys::Real
+        } else {
+            Keys::Stub
+        };
         let seats: Vec<PublicKey> = (0..size).map(|n| keys.key(n)).collect();
-        let set = ValidatorSet::new(Epoch(0), seats.clone()).expect("the keys should form a valid set");
+        let set =
+            ValidatorSet::new(Epoch(0), seats.clone()).expect("the keys should form a valid set");
         let ledger = Ledger::new(seats, config);
         // Add two spare nodes that can join the validator set later.
-        let nodes: Vec<Node> = (0..size + 2).map(|n| Node::new(n, (keys, n), &set, ledger.clone())).collect();
+        let nodes: Vec<Node> = (0..size + 2)
+            .map(|n| Node::new(n, (keys, n), &set, ledger.clone()))
+            .collect();
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();
         let mut report = Report::of(size);
         report[Count::Sealed] = u64::from(keys == Keys::Real);
@@ -236,7 +291,13 @@ impl World {
         if seed / 6 % 3 == 1 || keys == Keys::Real {
             let correct = world.correct().map(|n| (n.key, n.index)).collect();
             let interval = config.checkpoint_interval;
-            world.spec = Some(Spec::new(chain, keys.checker(), interval, set.clone(), correct));
+            world.spec = Some(Spec::new(
+                chain,
+                keys.checker(),
+                interval,
+                set.clone(),
+                correct,
+            ));
         }
         if world.mix.skew_ms > 0 {
             let mut rng = Rng::new(seed.rotate_left(17));
@@ -272,9 +333,14 @@ impl World {
         while let Some(Reverse(At(time, _, event))) = self.queue.pop() {
             if time > chaos_ms(self.report.size) + HEAL_MS {
                 let what = self.describe_stall();
-                self.watch.fail(format!("no liveness: the run did not finish long after healing: {what}"));
+                self.watch.fail(format!(
+                    "no liveness: the run did not finish long after healing: {what}"
+                ));
             }
-            let refused = self.spec.as_ref().is_some_and(|spec| spec.violation.is_some());
+            let refused = self
+                .spec
+                .as_ref()
+                .is_some_and(|spec| spec.violation.is_some());
             if self.watch.violation.is_some() || refused || (self.healed && self.is_done()) {
                 return;
             }
@@ -282,7 +348,8 @@ impl World {
             self.report[Count::Events] += 1;
             self.handle(event);
         }
-        self.watch.fail("the event queue ran empty before the run finished".into());
+        self.watch
+            .fail("the event queue ran empty before the run finished".into());
     }
 
     fn finish(mut self) -> (Report, Vec<Fault>) {
@@ -306,18 +373,29 @@ impl World {
         if !self.report[Count::Events].is_multiple_of(64) || !self.missing().is_empty() {
             return false;
         }
-        let heights =
-            self.members().into_iter().map(|node| (node.ledger.sequence, node.disk.stable_sequence()));
+        let heights = self
+            .members()
+            .into_iter()
+            .map(|node| (node.ledger.sequence, node.disk.stable_sequence()));
         let (executed, stable): (Vec<_>, Vec<_>) = heights.unzip();
-        let complete = *self.complete.get_or_insert(executed.into_iter().max().unwrap_or_default());
+        let complete = *self
+            .complete
+            .get_or_insert(executed.into_iter().max().unwrap_or_default());
         stable.into_iter().all(|stable| stable >= complete)
     }
 
     /// Returns the correct nodes in the latest validator set.
     fn members(&self) -> Vec<&Node> {
-        let newest = self.correct().filter_map(|n| n.replica.as_ref()).max_by_key(|r| r.epoch());
-        let Some(newest) = newest else { return Vec::new() };
-        self.correct().filter(|n| newest.set().seat_of(&n.key).is_some()).collect()
+        let newest = self
+            .correct()
+            .filter_map(|n| n.replica.as_ref())
+            .max_by_key(|r| r.epoch());
+        let Some(newest) = newest else {
+            return Vec::new();
+        };
+        self.correct()
+            .filter(|n| newest.set().seat_of(&n.key).is_some())
+            .collect()
     }
 
     /// Returns a node's possibly skewed clock reading. `when` is the inverse.
@@ -328,13 +406,16 @@ impl World {
 
     fn when(&self, index: usize, clock: Time) -> u64 {
         let node = &self.nodes[index];
-        (clock.0.saturating_sub(node.ahead_ms) as u128 * 1000).div_ceil(u128::from(node.rate)) as u64
+        (clock.0.saturating_sub(node.ahead_ms) as u128 * 1000).div_ceil(u128::from(node.rate))
+            as u64
     }
 
     /// Describes the missing requests and the state of every node.
     fn describe_stall(&self) -> String {
         let one = |node: &Node| {
-            let Some(r) = &node.replica else { return format!("\n  {}: down", node.index) };
+            let Some(r) = &node.replica else {
+                return format!("\n  {}: down", node.index);
+            };
             let (member, byzantine) = (r.set().seat_of(&node.key).is_some(), node.byzantine);
             let (epoch, view, executed, stable) = (r.epoch(), r.view(), r.executed(), r.stable());
             format!(
@@ -354,7 +435,9 @@ impl World {
             return "all nodes are down".into();
         }
         for node in &members {
-            let Some(replica) = &node.replica else { return format!("node {} is down", node.index) };
+            let Some(replica) = &node.replica else {
+                return format!("node {} is down", node.index);
+            };
             if !replica.takes_part() {
                 return format!(
                     "node {} is not voting: {}, epoch {}",
@@ -405,7 +488,9 @@ impl World {
                     self.step(node, Input::Tick);
                 }
             }
-            Event::Synced { node, life } if self.is_current_incarnation(node, life) => self.synced(node),
+            Event::Synced { node, life } if self.is_current_incarnation(node, life) => {
+                self.synced(node)
+            }
             Event::BatchSynced { node, life, batch } if self.is_current_incarnation(node, life) => {
                 let digest = batch.digest();
                 if self.healed {
@@ -418,9 +503,11 @@ impl World {
                 self.nodes[node].batches.insert(digest, *batch);
                 self.step(node, Input::BatchStored { digest, done });
             }
-            Event::Update { node, life, certificate } if self.is_current_incarnation(node, life) => {
-                self.update(node, &certificate)
-            }
+            Event::Update {
+                node,
+                life,
+                certificate,
+            } if self.is_current_incarnation(node, life) => self.update(node, &certificate),
             Event::Executed { node, life, input } if self.is_current_incarnation(node, life) => {
                 self.step(node, *input)
             }
@@ -480,7 +567,12 @@ impl World {
                     }
                     _ => false,
                 };
-                let doing = |world: &Self| world.nodes[to].replica.as_ref().map(wmall_rbft::Rbft::doing);
+                let doing = |world: &Self| {
+                    world.nodes[to]
+                        .replica
+                        .as_ref()
+                        .map(wmall_rbft::Rbft::doing)
+                };
                 let before = doing(self);
                 if let Some(spec) = self.spec.as_mut().filter(|_| !self.nodes[to].byzantine) {
                     spec.hears(to, verified.message());
@@ -488,7 +580,9 @@ impl World {
                 self.step(to, Input::Message(verified));
                 self.watch_peer(to, &from);
                 if stale && !self.nodes[to].byzantine && doing(self) != before {
-                    self.watch.fail(format!("node {to} acted on a recovery response with a stale nonce"));
+                    self.watch.fail(format!(
+                        "node {to} acted on a recovery response with a stale nonce"
+                    ));
                 }
             }
             Err(Rejected::UnknownEpoch(epoch)) => {
@@ -500,7 +594,9 @@ impl World {
             Err(why) => {
                 let sender = self.by_key.get(&from).map(|n| &self.nodes[*n]);
                 if sender.is_some_and(|sender| !sender.byzantine) {
-                    self.watch.fail(format!("node {to} rejected a message from a correct node: {why}"));
+                    self.watch.fail(format!(
+                        "node {to} rejected a message from a correct node: {why}"
+                    ));
                 }
             }
         }
@@ -508,7 +604,9 @@ impl World {
 
     pub(super) fn step(&mut self, index: usize, input: Input) {
         let now = self.clock(index);
-        let Some(replica) = &mut self.nodes[index].replica else { return };
+        let Some(replica) = &mut self.nodes[index].replica else {
+            return;
+        };
         let outputs = replica.step(now, input);
         self.perform(index, outputs);
         self.watch_step(index);
@@ -518,18 +616,32 @@ impl World {
     /// vote per block and one beyond, and a view change), batches in its two accounts, and batch reports.
     fn per_peer_limits(&self) -> [usize; 3] {
         let batches = self.config.batches_per_seat;
-        [4 * self.config.window() as usize + 8, 2 * batches, self.config.reports_per_seat()]
+        [
+            4 * self.config.window() as usize + 8,
+            2 * batches,
+            self.config.reports_per_seat(),
+        ]
     }
 
     fn watch_peer(&mut self, index: usize, peer: &PublicKey) {
         let node = &self.nodes[index];
-        let adversary = self.by_key.get(peer).is_some_and(|n| self.nodes[*n].byzantine);
+        let adversary = self
+            .by_key
+            .get(peer)
+            .is_some_and(|n| self.nodes[*n].byzantine);
         // For correct peers, a sample is enough.
         if node.byzantine || !(adversary || self.report[Count::Events].is_multiple_of(16)) {
             return;
         }
-        let held = node.replica.as_ref().map_or([0; 3], |replica| replica.held_for(peer));
-        if held.iter().zip(self.per_peer_limits()).any(|(held, most)| *held > most) {
+        let held = node
+            .replica
+            .as_ref()
+            .map_or([0; 3], |replica| replica.held_for(peer));
+        if held
+            .iter()
+            .zip(self.per_peer_limits())
+            .any(|(held, most)| *held > most)
+        {
             let peer = self.by_key[peer];
             self.watch.fail(format!(
                 "node {index} holds {held:?} entries for node {peer}, above the per-peer bound"
@@ -560,7 +672,13 @@ impl World {
                 self.watch.fail(format!("node {index}: {why}"));
             }
         }
-        let Some(next) = node.replica.as_ref().and_then(wmall_rbft::Rbft::next_deadline) else { return };
+        let Some(next) = node
+            .replica
+            .as_ref()
+            .and_then(wmall_rbft::Rbft::next_deadline)
+        else {
+            return;
+        };
         let next = Time(self.when(index, next).clamp(self.now + 1, self.now + 5_000));
         let node = &mut self.nodes[index];
         if node.tick_at.is_none_or(|at| next < at) {

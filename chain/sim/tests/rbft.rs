@@ -19,7 +19,10 @@ const MAX_SHRINK_RUNS: usize = 400;
 const HUNT: u64 = FULL_RUN;
 
 fn number(name: &str, otherwise: u64) -> u64 {
-    std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(otherwise)
+    std::env::var(name)
+        .ok()
+        .and_then(|n| n.parse().ok())
+        .unwrap_or(otherwise)
 }
 
 /// Number of seeds between progress lines, so that an interrupted run still shows results.
@@ -43,18 +46,24 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
                 next.store(u64::MAX / 2, Ordering::Relaxed);
                 found.lock().unwrap().push(explain(seed, violation));
             }
-            let all = events.fetch_add(report[Count::Events], Ordering::Relaxed) + report[Count::Events];
+            let all =
+                events.fetch_add(report[Count::Events], Ordering::Relaxed) + report[Count::Events];
             let ended = done.fetch_add(1, Ordering::Relaxed) + 1;
             if ended.is_multiple_of(PROGRESS_INTERVAL) {
                 let found = found.lock().unwrap().len();
-                println!("{ended} seeds of {seeds} from {from}: some {all} events, {found} violations");
+                println!(
+                    "{ended} seeds of {seeds} from {from}: some {all} events, {found} violations"
+                );
             }
             sums.entry(report.size).or_default().add(&report);
         }
     };
     let parts: Vec<_> = std::thread::scope(|scope| {
         let running: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
-        running.into_iter().map(|worker| worker.join().unwrap()).collect()
+        running
+            .into_iter()
+            .map(|worker| worker.join().unwrap())
+            .collect()
     });
     let mut sums: BTreeMap<usize, Report> = BTreeMap::new();
     for (size, report) in parts.into_iter().flatten() {
@@ -67,7 +76,9 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
 fn explain(seed: u64, violation: &str) -> String {
     let again = format!("WMALL_FROM={seed} WMALL_SEEDS=1");
     let Some(shrunk) = shrink(seed, None, MAX_SHRINK_RUNS) else {
-        return format!("seed {seed} ({again} shows it again), and only if nobody counts: {violation}");
+        return format!(
+            "seed {seed} ({again} shows it again), and only if nobody counts: {violation}"
+        );
     };
     format!(
         "seed {seed} ({again} shows it again): {violation}\n\n{} of its {} troubles and requests are enough \
@@ -86,7 +97,13 @@ fn run_one(seed: u64) -> Report {
     match std::env::var("WMALL_ONLY") {
         Ok(list) => {
             let (order, only) = (number("WMALL_ORDER", 0), Some(Fault::listed(&list)));
-            run_with(&Run { seed, bug: None, order, only }).0
+            run_with(&Run {
+                seed,
+                bug: None,
+                order,
+                only,
+            })
+            .0
         }
         Err(_) => run(seed, None),
     }
@@ -103,7 +120,10 @@ fn no_seed_breaks_what_must_hold() {
         all.add(report);
     }
     let seconds = started.elapsed().as_secs_f64();
-    let summary = format!("{seeds} seeds from {from} in {seconds:.0} s, {} violations: {all}", found.len());
+    let summary = format!(
+        "{seeds} seeds from {from} in {seconds:.0} s, {} violations: {all}",
+        found.len()
+    );
     println!("{summary}");
     if let Ok(file) = std::env::var("WMALL_SUMMARY") {
         std::fs::write(file, summary + "\n").unwrap();
@@ -118,7 +138,11 @@ fn no_seed_breaks_what_must_hold() {
         assert!(below.is_empty(), "N = {size}: {below:?}");
     }
     assert_eq!(sums.len(), SIZES.len());
-    assert!(all[Count::Events] >= 50_000_000, "only {} events", all[Count::Events]);
+    assert!(
+        all[Count::Events] >= 50_000_000,
+        "only {} events",
+        all[Count::Events]
+    );
     // Checked over all sizes, because in a large set some node always has the state.
     let missed = all[Count::NoSource];
     assert!(missed >= 100, "only {missed} times nobody had a state");
@@ -147,12 +171,26 @@ fn any_message_is_taken_or_refused_in_any_state() {
     }
     println!("taken and refused: {kinds:?}; said: {said:?}");
     assert!(taken > messages / 3, "nearly all were refused: {kinds:?}");
-    assert!(kinds.len() == 16 && kinds.values().all(|[taken, _]| *taken > 0), "{kinds:?}");
-    for what in
-        ["prepare", "commit", "checkpoint", "view_change", "execute", "update", "epoch", "rejoin", "pqc"]
-    {
+    assert!(
+        kinds.len() == 16 && kinds.values().all(|[taken, _]| *taken > 0),
+        "{kinds:?}"
+    );
+    for what in [
+        "prepare",
+        "commit",
+        "checkpoint",
+        "view_change",
+        "execute",
+        "update",
+        "epoch",
+        "rejoin",
+        "pqc",
+    ] {
         let least = messages / 100_000;
-        assert!(said.get(what).is_some_and(|n| *n >= least), "{what}: of {said:?}");
+        assert!(
+            said.get(what).is_some_and(|n| *n >= least),
+            "{what}: of {said:?}"
+        );
     }
 }
 
@@ -162,15 +200,23 @@ fn any_message_is_taken_or_refused_in_any_state() {
 fn every_planted_bug_is_found() {
     let (seeds, from) = (number("WMALL_HUNT", HUNT), number("WMALL_FROM", 0));
     let only = std::env::var("WMALL_BUG").unwrap_or_default();
-    let bugs: Vec<Bug> = Bug::ALL.into_iter().filter(|bug| format!("{bug:?}").contains(&only)).collect();
+    let bugs: Vec<Bug> = Bug::ALL
+        .into_iter()
+        .filter(|bug| format!("{bug:?}").contains(&only))
+        .collect();
     let next = AtomicUsize::new(0);
     let hunt = || {
         let mut missed = Vec::new();
         while let Some(&bug) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {
-            match (from..from + seeds).find_map(|seed| run(seed, Some(bug)).violation.map(|v| (seed, v))) {
+            match (from..from + seeds)
+                .find_map(|seed| run(seed, Some(bug)).violation.map(|v| (seed, v)))
+            {
                 Some((seed, violation)) => {
                     let first = violation.lines().next().unwrap_or_default();
-                    println!("{bug:?}: seed {seed}: {}", first.chars().take(120).collect::<String>());
+                    println!(
+                        "{bug:?}: seed {seed}: {}",
+                        first.chars().take(120).collect::<String>()
+                    );
                 }
                 None => missed.push(bug),
             }
@@ -180,7 +226,10 @@ fn every_planted_bug_is_found() {
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
     let missed: Vec<Bug> = std::thread::scope(|scope| {
         let running: Vec<_> = (0..workers).map(|_| scope.spawn(hunt)).collect();
-        running.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+        running
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap())
+            .collect()
     });
     assert!(missed.is_empty(), "not found in {seeds} seeds: {missed:?}");
 }
@@ -189,15 +238,34 @@ fn every_planted_bug_is_found() {
 #[test]
 fn a_failure_is_shortened_and_shows_itself_again() {
     let bug = Some(Bug::CheckpointByFew);
-    let seed = (0..HUNT).find(|seed| run(*seed, bug).violation.is_some()).expect("a seed that finds it");
+    let seed = (0..HUNT)
+        .find(|seed| run(*seed, bug).violation.is_some())
+        .expect("a seed that finds it");
     let shrunk = shrink(seed, bug, MAX_SHRINK_RUNS).expect("it fails");
     let list = Fault::list(shrunk.kept());
-    println!("seed {seed}: {} of {} in {} runs: {list}", shrunk.kept().len(), shrunk.of, shrunk.runs);
-    assert!(shrunk.kept().len() * 10 < shrunk.of, "{} of {} are left", shrunk.kept().len(), shrunk.of);
+    println!(
+        "seed {seed}: {} of {} in {} runs: {list}",
+        shrunk.kept().len(),
+        shrunk.of,
+        shrunk.runs
+    );
+    assert!(
+        shrunk.kept().len() * 10 < shrunk.of,
+        "{} of {} are left",
+        shrunk.kept().len(),
+        shrunk.of
+    );
     assert_eq!(Fault::listed(&list), *shrunk.kept());
     let (again, struck) = run_with(&shrunk.run);
     assert_eq!(again.violation.as_deref(), Some(&*shrunk.violation));
-    assert_eq!(struck.iter().copied().collect::<BTreeSet<_>>(), *shrunk.kept(), "all that is kept happens");
-    let mended = Run { bug: None, ..shrunk.run };
+    assert_eq!(
+        struck.iter().copied().collect::<BTreeSet<_>>(),
+        *shrunk.kept(),
+        "all that is kept happens"
+    );
+    let mended = Run {
+        bug: None,
+        ..shrunk.run
+    };
     assert_eq!(run_with(&mended).0.violation, None, "and it is the bug");
 }

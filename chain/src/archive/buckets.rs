@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt, AsyncWriteExt};
 use wmall_archive::{
-    ArchiveName, CHUNK_SIZE, Kind, SegmentReader, SegmentStart, SegmentTable, StoredBlock, long_bucket,
-    short_bucket,
+    ArchiveName, CHUNK_SIZE, Kind, SegmentReader, SegmentStart, SegmentTable, StoredBlock,
+    long_bucket, short_bucket,
 };
 use wmall_client_store::{Client, ClientConfig, Download, PutOptions, SealKeys, Source};
 use wmall_manifest::Manifest;
@@ -92,7 +92,11 @@ impl Buckets {
     }
 
     fn keys(&self) -> Option<Keys<'_>> {
-        Some(Keys { store: &self.store, bucket: &self.long, records: self.key_records.as_ref()? })
+        Some(Keys {
+            store: &self.store,
+            bucket: &self.long,
+            records: self.key_records.as_ref()?,
+        })
     }
 
     /// Returns the key that encrypts a channel's files that end at `height`, or `None` for any other chain.
@@ -101,7 +105,9 @@ impl Buckets {
         ledger: &Ledger,
         height: Sequence,
     ) -> Result<Option<SealKeys>, ArchiveError> {
-        let Some(keys) = self.keys() else { return Ok(None) };
+        let Some(keys) = self.keys() else {
+            return Ok(None);
+        };
         keys.sealing(ledger, height).await.map(Some)
     }
 
@@ -122,7 +128,11 @@ impl Buckets {
 
     /// Returns the interval of a periodic check of the archive. It is longer between sites, where traffic has a price.
     pub(super) fn interval(&self, within_site: std::time::Duration) -> std::time::Duration {
-        if self.store.is_wide_area() { 10 * within_site } else { within_site }
+        if self.store.is_wide_area() {
+            10 * within_site
+        } else {
+            within_site
+        }
     }
 
     /// Reads how the store protects sealed segments at this moment.
@@ -165,19 +175,37 @@ impl Buckets {
         until: Sequence,
     ) -> Result<Candidates<'_>, ArchiveError> {
         let behind = Sequence(until.0.saturating_add(1));
-        let range = (Some(ArchiveName::before(kind, from)?), Some(ArchiveName::before(kind, behind)?));
+        let range = (
+            Some(ArchiveName::before(kind, from)?),
+            Some(ArchiveName::before(kind, behind)?),
+        );
         Ok(self.candidates([self.bucket_of(kind)], kind.prefix().into(), range))
     }
 
     /// Lists the certificates of both buckets for files that end after `height`.
-    pub(crate) fn certificates_after(&self, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
+    pub(crate) fn certificates_after(
+        &self,
+        height: Sequence,
+    ) -> Result<Candidates<'_>, ArchiveError> {
         let from = ArchiveName::before(Kind::Checkpoint, height.next())?;
-        Ok(self.candidates([&self.long, &self.short], Kind::Checkpoint.prefix().into(), (Some(from), None)))
+        Ok(self.candidates(
+            [&self.long, &self.short],
+            Kind::Checkpoint.prefix().into(),
+            (Some(from), None),
+        ))
     }
 
     /// Whether a file of `kind` ends at block `from` or later.
-    pub(crate) async fn has_beyond(&self, kind: Kind, from: Sequence) -> Result<bool, ArchiveError> {
-        Ok(self.between(kind, from, Sequence(u64::MAX))?.next().await?.is_some())
+    pub(crate) async fn has_beyond(
+        &self,
+        kind: Kind,
+        from: Sequence,
+    ) -> Result<bool, ArchiveError> {
+        Ok(self
+            .between(kind, from, Sequence(u64::MAX))?
+            .next()
+            .await?
+            .is_some())
     }
 
     /// Lists the files of `kind` whose last block is `height`. Certificates are listed from both buckets,
@@ -185,8 +213,9 @@ impl Buckets {
     pub(crate) fn at(&self, kind: Kind, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
         let prefix = format!("{}-", ArchiveName::before(kind, height)?);
         let buckets = [&self.long, &self.short];
-        let buckets =
-            buckets.into_iter().filter(|bucket| kind == Kind::Checkpoint || *bucket == self.bucket_of(kind));
+        let buckets = buckets
+            .into_iter()
+            .filter(|bucket| kind == Kind::Checkpoint || *bucket == self.bucket_of(kind));
         Ok(self.candidates(buckets, prefix, (None, None)))
     }
 
@@ -196,7 +225,10 @@ impl Buckets {
     }
 
     /// Looks up a file by its archive name, with or without a random suffix.
-    pub(crate) async fn find(&self, name: &ArchiveName) -> Result<Option<StoredFile>, ArchiveError> {
+    pub(crate) async fn find(
+        &self,
+        name: &ArchiveName,
+    ) -> Result<Option<StoredFile>, ArchiveError> {
         self.find_in(self.bucket_of(name.kind), name).await
     }
 
@@ -205,12 +237,23 @@ impl Buckets {
         bucket: &BucketName,
         name: &ArchiveName,
     ) -> Result<Option<StoredFile>, ArchiveError> {
-        self.candidates([bucket], name.to_string(), (None, None)).next().await
+        self.candidates([bucket], name.to_string(), (None, None))
+            .next()
+            .await
     }
 
     /// Uploads the file at `path` under its archive name. A channel's file must already be encrypted.
-    pub(crate) async fn put(&self, name: &ArchiveName, path: &Path) -> Result<StoredFile, ArchiveError> {
-        self.put_in(self.bucket_of(name.kind), name, &mut File::open(path).await?).await
+    pub(crate) async fn put(
+        &self,
+        name: &ArchiveName,
+        path: &Path,
+    ) -> Result<StoredFile, ArchiveError> {
+        self.put_in(
+            self.bucket_of(name.kind),
+            name,
+            &mut File::open(path).await?,
+        )
+        .await
     }
 
     /// Uploads `bytes` under a name derived from their kind, height and content: to the long-term bucket if
@@ -221,17 +264,34 @@ impl Buckets {
         bytes: Vec<u8>,
         is_for_good: bool,
     ) -> Result<(), ArchiveError> {
-        let name = ArchiveName { kind, last: at, first: at, file: file_id(&bytes[..])? };
+        let name = ArchiveName {
+            kind,
+            last: at,
+            first: at,
+            file: file_id(&bytes[..])?,
+        };
         let bucket = if is_for_good { &self.long } else { &self.short };
-        self.put_in(bucket, &name, &mut Cursor::new(bytes)).await.map(|_| ())
+        self.put_in(bucket, &name, &mut Cursor::new(bytes))
+            .await
+            .map(|_| ())
     }
 
     /// Uploads the certified checkpoint that ends an epoch, unless the store already has it.
-    pub(crate) async fn put_epoch_end(&self, epoch: Epoch, bytes: Vec<u8>) -> Result<(), ArchiveError> {
+    pub(crate) async fn put_epoch_end(
+        &self,
+        epoch: Epoch,
+        bytes: Vec<u8>,
+    ) -> Result<(), ArchiveError> {
         let at = Sequence(epoch.0);
-        let name = ArchiveName { kind: Kind::Epoch, last: at, first: at, file: file_id(&bytes[..])? };
+        let name = ArchiveName {
+            kind: Kind::Epoch,
+            last: at,
+            first: at,
+            file: file_id(&bytes[..])?,
+        };
         if self.find(&name).await?.is_none() {
-            self.put_in(&self.long, &name, &mut Cursor::new(bytes)).await?;
+            self.put_in(&self.long, &name, &mut Cursor::new(bytes))
+                .await?;
         }
         Ok(())
     }
@@ -262,7 +322,8 @@ impl Buckets {
                 self.store.put_seekable(content, &options).await
             });
             match put.await {
-                Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {}
+                Err(ArchiveError::Store(error))
+                    if error.code() == ErrorCode::PreconditionFailed => {}
                 put => {
                     return put.map(|_| StoredFile {
                         name: *name,
@@ -292,7 +353,9 @@ impl Buckets {
         let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
         let (manifest, _) = within(self.store.manifest(&source)).await?;
         if manifest.id() != name.file {
-            return Err(ArchiveError::NotProven(format!("{name} is no longer in the store")));
+            return Err(ArchiveError::NotProven(format!(
+                "{name} is no longer in the store"
+            )));
         }
         within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await?;
         Ok(manifest)
@@ -300,13 +363,20 @@ impl Buckets {
 
     /// Returns the manifest of a file.
     pub(crate) async fn manifest(&self, name: &ArchiveName) -> Result<Manifest, ArchiveError> {
-        Ok(within(self.store.manifest(&Source::File(name.file))).await?.0)
+        Ok(within(self.store.manifest(&Source::File(name.file)))
+            .await?
+            .0)
     }
 
     /// Reads a file directly from the data nodes into `path`, for when the metadata nodes no longer know it.
-    pub(crate) async fn salvage(&self, manifest: &Manifest, path: &Path) -> Result<(), ArchiveError> {
+    pub(crate) async fn salvage(
+        &self,
+        manifest: &Manifest,
+        path: &Path,
+    ) -> Result<(), ArchiveError> {
         let mut file = File::create(path).await?;
-        with_progress_timeout(|progress| self.store.salvage(manifest, &mut file, Some(progress))).await
+        with_progress_timeout(|progress| self.store.salvage(manifest, &mut file, Some(progress)))
+            .await
     }
 
     /// Reads only a segment's header, so that an invalid file can be rejected without a full download.
@@ -340,7 +410,11 @@ impl Buckets {
             }
         };
         let place = table.place(height).ok_or_else(missing)?;
-        let bytes = collect(self.get(name, Some(place.bytes.clone()), MAX_BLOCK_RUN_BYTES).await?).await?;
+        let bytes = collect(
+            self.get(name, Some(place.bytes.clone()), MAX_BLOCK_RUN_BYTES)
+                .await?,
+        )
+        .await?;
         let mut reader = SegmentReader::resume(&bytes[..], chain, &place);
         loop {
             let block = reader.next_block()?.ok_or_else(missing)?;
@@ -400,25 +474,34 @@ impl Buckets {
         max: u64,
     ) -> Result<Download, ArchiveError> {
         // Certificates and epoch records are not encrypted, so that a validator without keys can detect a fork.
-        let download = match self.keys().filter(|_| !matches!(name.kind, Kind::Checkpoint | Kind::Epoch)) {
+        let download = match self
+            .keys()
+            .filter(|_| !matches!(name.kind, Kind::Checkpoint | Kind::Epoch))
+        {
             Some(keys) => keys.get(name.file, range).await?,
             None => within(self.store.get(&Source::File(name.file), range)).await?,
         };
         match download.length() {
-            length if length > max => {
-                Err(ArchiveError::NotProven(format!("{name} is too large: {length} bytes")))
-            }
+            length if length > max => Err(ArchiveError::NotProven(format!(
+                "{name} is too large: {length} bytes"
+            ))),
             _ => Ok(download),
         }
     }
 
     /// Removes from the short-term bucket the files of these kinds that end below `before`, and any invalid
     /// objects whose names sort among them.
-    pub(crate) async fn remove(&self, kinds: &[Kind], before: Sequence) -> Result<(), ArchiveError> {
+    pub(crate) async fn remove(
+        &self,
+        kinds: &[Kind],
+        before: Sequence,
+    ) -> Result<(), ArchiveError> {
         for kind in kinds {
             let (until, mut after) = (ArchiveName::before(*kind, before)?, None);
             loop {
-                let listing = self.store.list(self.short.clone(), kind.prefix().into(), after, PAGE);
+                let listing =
+                    self.store
+                        .list(self.short.clone(), kind.prefix().into(), after, PAGE);
                 let (entries, goes_on) = within(listing).await?;
                 after = entries.last().map(|entry| entry.name.clone());
                 let is_last = !goes_on || after.as_ref().is_none_or(|last| *last >= until);
@@ -435,10 +518,18 @@ impl Buckets {
 
     async fn remove_one(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
         let is_it = Condition::Match(entry.record.file);
-        match within(self.store.remove(self.short.clone(), entry.name, is_it, false)).await {
+        match within(
+            self.store
+                .remove(self.short.clone(), entry.name, is_it, false),
+        )
+        .await
+        {
             // Another validator has already removed or replaced the object.
             Err(ArchiveError::Store(error))
-                if matches!(error.code(), ErrorCode::NotFound | ErrorCode::PreconditionFailed) =>
+                if matches!(
+                    error.code(),
+                    ErrorCode::NotFound | ErrorCode::PreconditionFailed
+                ) =>
             {
                 Ok(())
             }

@@ -16,10 +16,14 @@ pub(super) async fn with_progress_timeout<T, F: Future<Output = Result<T, Client
     call: impl FnOnce(Progress) -> F,
 ) -> Result<T, ArchiveError> {
     let call = call(Arc::new(|_| progress::report()));
-    Ok(progress::timeout(LIMIT, call).await.map_err(|_| ArchiveError::Late(LIMIT))??)
+    Ok(progress::timeout(LIMIT, call)
+        .await
+        .map_err(|_| ArchiveError::Late(LIMIT))??)
 }
 
 /// Awaits a call that takes no progress callback, and fails if it transfers nothing for [`LIMIT`].
-pub(super) async fn within<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, ArchiveError> {
+pub(super) async fn within<T>(
+    call: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, ArchiveError> {
     with_progress_timeout(|_| call).await
 }

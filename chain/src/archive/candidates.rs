@@ -116,7 +116,16 @@ impl<'a> Candidates<'a> {
         (from, until): (Option<ObjectName>, Option<ObjectName>),
     ) -> Self {
         let buckets = buckets.into_iter().collect();
-        Self { store, reported, buckets, prefix, after: from.clone(), from, until, page: VecDeque::new() }
+        Self {
+            store,
+            reported,
+            buckets,
+            prefix,
+            after: from.clone(),
+            from,
+            until,
+            page: VecDeque::new(),
+        }
     }
 
     /// Returns the next file, or `None` at the end of the listing.
@@ -125,10 +134,16 @@ impl<'a> Candidates<'a> {
             if let Some(placed) = self.page.pop_front() {
                 return Ok(Some(placed));
             }
-            let Some(bucket) = self.buckets.front() else { return Ok(None) };
-            let (mut entries, goes_on) =
-                within(self.store.list((*bucket).clone(), self.prefix.clone(), self.after.clone(), PAGE))
-                    .await?;
+            let Some(bucket) = self.buckets.front() else {
+                return Ok(None);
+            };
+            let (mut entries, goes_on) = within(self.store.list(
+                (*bucket).clone(),
+                self.prefix.clone(),
+                self.after.clone(),
+                PAGE,
+            ))
+            .await?;
             self.after = entries.last().map(|entry| entry.name.clone());
             let listed = entries.len();
             entries.retain(|entry| self.until.as_ref().is_none_or(|until| entry.name < *until));
@@ -172,7 +187,11 @@ impl<'a> Candidates<'a> {
     async fn next_before(&mut self, until: Instant) -> Result<Option<StoredFile>, ArchiveError> {
         while Instant::now() < until {
             let before = self.after.clone();
-            let limit = if self.store.is_wide_area() { 4 * PAGE_TIMEOUT } else { PAGE_TIMEOUT };
+            let limit = if self.store.is_wide_area() {
+                4 * PAGE_TIMEOUT
+            } else {
+                PAGE_TIMEOUT
+            };
             match progress::timeout(limit, self.next()).await {
                 Ok(next) => return next,
                 Err(_) if self.after != before => {}
@@ -186,7 +205,10 @@ impl<'a> Candidates<'a> {
 
     /// Passes each file to `take`, in name order. Stops early, without an error, after [`LISTING_TIME_LIMIT`], because a
     /// hostile validator may have added any number of invalid names.
-    pub(crate) async fn each(mut self, mut take: impl FnMut(StoredFile)) -> Result<(), ArchiveError> {
+    pub(crate) async fn each(
+        mut self,
+        mut take: impl FnMut(StoredFile),
+    ) -> Result<(), ArchiveError> {
         let until = Instant::now() + LISTING_TIME_LIMIT;
         while let Some(placed) = self.next_before(until).await? {
             take(placed);

@@ -29,7 +29,12 @@ fn file_name(name: &ArchiveName) -> String {
 }
 
 fn lowest_ending_at(last: Sequence) -> ArchiveName {
-    ArchiveName { kind: Kind::Segment, last, first: Sequence(0), file: FileId([0; 32]) }
+    ArchiveName {
+        kind: Kind::Segment,
+        last,
+        first: Sequence(0),
+        file: FileId([0; 32]),
+    }
 }
 
 impl Catalog {
@@ -39,10 +44,17 @@ impl Catalog {
         fs::create_dir_all(&directory)?;
         let mut names = BTreeSet::new();
         for entry in fs::read_dir(&directory)? {
-            let name = format!("{}{}", Kind::Segment.prefix(), entry?.file_name().to_string_lossy());
+            let name = format!(
+                "{}{}",
+                Kind::Segment.prefix(),
+                entry?.file_name().to_string_lossy()
+            );
             names.extend(name.parse::<ArchiveName>().ok());
         }
-        Ok(Self { directory, names: Mutex::new(names) })
+        Ok(Self {
+            directory,
+            names: Mutex::new(names),
+        })
     }
 
     fn names(&self) -> MutexGuard<'_, BTreeSet<ArchiveName>> {
@@ -52,7 +64,12 @@ impl Catalog {
     /// Durably adds a segment.
     pub(super) fn add(&self, name: &ArchiveName, manifest: &Manifest) -> Result<()> {
         let chunks: Vec<[u8; 32]> = manifest.chunks().iter().map(|chunk| chunk.0).collect();
-        write_durably(&self.directory, &file_name(name), &encode(&(manifest.size(), chunks)), 0o644)?;
+        write_durably(
+            &self.directory,
+            &file_name(name),
+            &encode(&(manifest.size(), chunks)),
+            0o644,
+        )?;
         self.names().insert(*name);
         Ok(())
     }
@@ -77,13 +94,19 @@ impl Catalog {
 
     /// Returns the first segment that ends at or after `height`.
     pub(super) fn next_from(&self, height: Sequence) -> Option<ArchiveName> {
-        self.names().range(lowest_ending_at(height)..).next().copied()
+        self.names()
+            .range(lowest_ending_at(height)..)
+            .next()
+            .copied()
     }
 
     /// Returns the segment that contains the block at `height`.
     pub(super) fn covering(&self, height: Sequence) -> Option<ArchiveName> {
         // Segments can overlap, because a hostile validator can cut valid blocks differently.
-        self.names().range(lowest_ending_at(height)..).find(|name| name.first <= height).copied()
+        self.names()
+            .range(lowest_ending_at(height)..)
+            .find(|name| name.first <= height)
+            .copied()
     }
 
     /// Returns the first block of the second newest segment.
@@ -100,17 +123,31 @@ mod tests {
     fn segments_and_manifests_survive_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let segment = |first: u64, last: u64| {
-            let manifest = Manifest::new(last, CHUNK_SIZE, vec![ChunkId([last as u8; 32])]).unwrap();
+            let manifest =
+                Manifest::new(last, CHUNK_SIZE, vec![ChunkId([last as u8; 32])]).unwrap();
             let (first, last) = (Sequence(first), Sequence(last));
-            (ArchiveName { kind: Kind::Segment, last, first, file: manifest.id() }, manifest)
+            (
+                ArchiveName {
+                    kind: Kind::Segment,
+                    last,
+                    first,
+                    file: manifest.id(),
+                },
+                manifest,
+            )
         };
         let known = [segment(1, 20), segment(41, 300)];
         let catalog = Catalog::open(directory.path()).unwrap();
-        known.iter().for_each(|(name, manifest)| catalog.add(name, manifest).unwrap());
+        known
+            .iter()
+            .for_each(|(name, manifest)| catalog.add(name, manifest).unwrap());
 
         let catalog = Catalog::open(directory.path()).unwrap();
         let found = |height| catalog.covering(Sequence(height));
-        assert_eq!([1, 20, 41, 300].map(found), [0, 0, 1, 1].map(|n: usize| Some(known[n].0)));
+        assert_eq!(
+            [1, 20, 41, 300].map(found),
+            [0, 0, 1, 1].map(|n: usize| Some(known[n].0))
+        );
         assert_eq!([21, 40, 301].map(found), [None; 3]);
         assert_eq!(catalog.manifest(&known[1].0).unwrap(), known[1].1);
         let (overlapping, manifest) = segment(21, 310);

@@ -60,32 +60,59 @@ pub(super) async fn compare(
 ) {
     let agreed = archived.min(Sequence(context.ledger.heights().stable));
     let (seen, newer, clients, has_listed, has_read) = Default::default();
-    let mut comparison = Comparison { context, buckets, agreed, seen, newer, clients, has_listed, has_read };
+    let mut comparison = Comparison {
+        context,
+        buckets,
+        agreed,
+        seen,
+        newer,
+        clients,
+        has_listed,
+        has_read,
+    };
     let (mut first, started, mut has_succeeded) = (Some(first), Instant::now(), false);
     let mut failing_since = started;
     while context.ledger.fork().is_none() {
-        let outcome = timeout(TIMEOUT, comparison.run()).await.unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
+        let outcome = timeout(TIMEOUT, comparison.run())
+            .await
+            .unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
         if !comparison.has_listed || outcome.is_ok() {
             failing_since = Instant::now();
         }
         // Files that were not examined are tried again in later runs.
-        let outcome = if failing_since.elapsed() < INCOMPLETE_FOR { outcome } else { Ok(()) };
-        let is_progressing = comparison.has_read && matches!(outcome, Err(ArchiveError::Late(TIMEOUT)));
+        let outcome = if failing_since.elapsed() < INCOMPLETE_FOR {
+            outcome
+        } else {
+            Ok(())
+        };
+        let is_progressing =
+            comparison.has_read && matches!(outcome, Err(ArchiveError::Late(TIMEOUT)));
         let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
         let newer = comparison.newer.clone();
         match &outcome {
-            Ok(()) => context.status.record_comparison(newer.last().map(|c| c.checkpoint.sequence)),
+            Ok(()) => context
+                .status
+                .record_comparison(newer.last().map(|c| c.checkpoint.sequence)),
             Err(error) if !has_succeeded => context.status.record_outcome(Some(error.to_string())),
-            Err(error) => tracing::debug!(%error, "cannot compare the archive with the local history"),
+            Err(error) => {
+                tracing::debug!(%error, "cannot compare the archive with the local history")
+            }
         }
         has_succeeded |= outcome.is_ok();
         // A send fails only if the engine has stopped.
         match first.take_if(|_| has_succeeded || is_unreachable) {
             Some(first) => drop(first.send(newer)),
-            None if first.is_none() && !newer.is_empty() => notify(ArchiveEvent::NewerCertificates(newer)),
+            None if first.is_none() && !newer.is_empty() => {
+                notify(ArchiveEvent::NewerCertificates(newer))
+            }
             None => {}
         }
-        tokio::time::sleep(if has_succeeded { buckets.interval(INTERVAL) } else { RETRY }).await;
+        tokio::time::sleep(if has_succeeded {
+            buckets.interval(INTERVAL)
+        } else {
+            RETRY
+        })
+        .await;
     }
 }
 
@@ -95,11 +122,18 @@ impl Comparison<'_> {
         self.settle()?;
         let mut failure = None;
         loop {
-            let (stable, newest) = (self.stable(), self.newer.last().map(|c| c.checkpoint.sequence));
+            let (stable, newest) = (
+                self.stable(),
+                self.newer.last().map(|c| c.checkpoint.sequence),
+            );
             // A validator that is far behind needs only the newest of the certificates above it.
             let is_relevant = |name: &ArchiveName| name.last <= stable || Some(name.last) >= newest;
             let is_new = |name: &ArchiveName| is_relevant(name) && !self.seen.has(name);
-            let found = self.buckets.certificates_after(self.agreed)?.newest(is_new).await?;
+            let found = self
+                .buckets
+                .certificates_after(self.agreed)?
+                .newest(is_new)
+                .await?;
             self.has_listed = true;
             for placed in found.iter().rev() {
                 let examined = timeout(READ_TIMEOUT, self.examine(&placed.name)).await;
@@ -118,7 +152,12 @@ impl Comparison<'_> {
         }
         self.settle()?;
         failure.map_or(Ok(()), Err)?;
-        if let Some(open) = self.context.status.segment().filter(|_| self.newer.is_empty()) {
+        if let Some(open) = self
+            .context
+            .status
+            .segment()
+            .filter(|_| self.newer.is_empty())
+        {
             self.agreed = self.agreed.max(Sequence(open.first.0.saturating_sub(1)));
         }
         Ok(())
@@ -131,13 +170,21 @@ impl Comparison<'_> {
     /// Checks the certificates that the local chain has reached by now against its blocks.
     fn settle(&mut self) -> Result<(), ArchiveError> {
         let stable = self.stable();
-        self.newer.sort_by_key(|certified| certified.checkpoint.sequence);
-        for reached in self.newer.extract_if(.., |certified| certified.checkpoint.sequence <= stable) {
+        self.newer
+            .sort_by_key(|certified| certified.checkpoint.sequence);
+        for reached in self
+            .newer
+            .extract_if(.., |certified| certified.checkpoint.sequence <= stable)
+        {
             let (height, hash) = (reached.checkpoint.sequence, reached.checkpoint.block);
-            self.context.ledger.check_final(height, &hash).map_err(ArchiveError::Conflict)?;
+            self.context
+                .ledger
+                .check_final(height, &hash)
+                .map_err(ArchiveError::Conflict)?;
             self.agreed = self.agreed.max(height);
         }
-        self.newer.drain(..self.newer.len().saturating_sub(MAX_CANDIDATES));
+        self.newer
+            .drain(..self.newer.len().saturating_sub(MAX_CANDIDATES));
         Ok(())
     }
 
@@ -145,12 +192,18 @@ impl Comparison<'_> {
         let certified = read_proof(name, self.buckets).await?.checkpoint;
         let (height, hash) = (certified.checkpoint.sequence, certified.checkpoint.block);
         let is_final = height <= self.stable();
-        if height <= self.agreed || (is_final && self.context.ledger.blocks.is_hash_of(height, &hash)?) {
+        if height <= self.agreed
+            || (is_final && self.context.ledger.blocks.is_hash_of(height, &hash)?)
+        {
             return Ok(());
         }
         self.verify(&certified).await?;
         if is_final {
-            return self.context.ledger.check_final(height, &hash).map_err(ArchiveError::Conflict);
+            return self
+                .context
+                .ledger
+                .check_final(height, &hash)
+                .map_err(ArchiveError::Conflict);
         }
         self.newer.push(certified);
         Ok(())
@@ -160,8 +213,9 @@ impl Comparison<'_> {
     /// retired, so their keys cannot stop the chain.
     async fn verify(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ArchiveError> {
         let ends = self.context.ledger.state().ends()?;
-        let ended =
-            ends.iter().filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence <= self.agreed);
+        let ended = ends
+            .iter()
+            .filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence <= self.agreed);
         let (oldest, epoch) = (Epoch(ended.count() as u64), certified.checkpoint.epoch);
         let retired = || ArchiveError::NotProven(format!("epoch {epoch} has ended"));
         if epoch < oldest {

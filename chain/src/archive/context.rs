@@ -23,12 +23,21 @@ impl ArchiveContext {
     /// Returns `None` if the validator must not write: it is a follower, has diverged, or is not known to agree
     /// with the archive.
     pub(super) fn turn(&self, first: Sequence) -> Option<Duration> {
-        let Self { ledger, consensus, status } = self;
+        let Self {
+            ledger,
+            consensus,
+            status,
+        } = self;
         if consensus.is_diverged(ledger) || !status.may_write_archive(ledger.heights().stable) {
             return None;
         }
         let report = consensus.report();
-        let delay_ms = turn_delay_ms(first, report.seat?, report.size, ledger.config.checkpoint_interval);
+        let delay_ms = turn_delay_ms(
+            first,
+            report.seat?,
+            report.size,
+            ledger.config.checkpoint_interval,
+        );
         Some(Duration::from_millis(delay_ms))
     }
 }

@@ -57,7 +57,10 @@ impl Draft {
         let mut start = SegmentStart::genesis(chain, time);
         if let Some(known) = known {
             // The data directory may have been assembled from two different ones.
-            if blocks.is_hash_of(Sequence(known.first.0.saturating_sub(1)), &known.parent).unwrap_or(false) {
+            if blocks
+                .is_hash_of(Sequence(known.first.0.saturating_sub(1)), &known.parent)
+                .unwrap_or(false)
+            {
                 start = known;
             } else {
                 tracing::warn!(
@@ -87,7 +90,13 @@ impl Draft {
         let mut file = BufWriter::new(File::create(directory.join("draft"))?);
         let (writer, head) = SegmentWriter::begin(chain, start);
         file.write_all(&head)?;
-        Ok(Self { directory: directory.to_path_buf(), chain: *chain, file, writer, times: Vec::new() })
+        Ok(Self {
+            directory: directory.to_path_buf(),
+            chain: *chain,
+            file,
+            writer,
+            times: Vec::new(),
+        })
     }
 
     /// Returns the position in the chain at which the draft starts.
@@ -113,8 +122,14 @@ impl Draft {
     /// Whether the draft ends at a checkpoint and has reached the size, block count or age at which it is
     /// sealed.
     fn is_full(&self, (rule, interval): (&ArchiveRule, u64)) -> bool {
-        let Some(&since) = self.times.first() else { return false };
-        let open = Open { bytes: self.writer.length(), blocks: self.writer.count(), since };
+        let Some(&since) = self.times.first() else {
+            return false;
+        };
+        let open = Open {
+            bytes: self.writer.length(),
+            blocks: self.writer.count(),
+            since,
+        };
         self.last().0.is_multiple_of(interval) && open.is_full(rule, self.writer.end().time)
     }
 
@@ -180,9 +195,10 @@ impl Draft {
         let mut blocks = File::open(self.directory.join("draft"))?.take(end);
         let mut content = (&mut blocks).chain(&table[..]);
         match key {
-            Some(key) => {
-                std::io::copy(&mut BufReader::with_capacity(SEGMENT, key.reader(content)?), &mut out)?
-            }
+            Some(key) => std::io::copy(
+                &mut BufReader::with_capacity(SEGMENT, key.reader(content)?),
+                &mut out,
+            )?,
             None => std::io::copy(&mut content, &mut out)?,
         };
         if blocks.limit() > 0 {

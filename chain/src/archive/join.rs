@@ -37,10 +37,19 @@ impl Archiver {
             (self.notify)(ArchiveEvent::Archived(persisted));
         }
         (self.due, self.due_since, self.tail) = (None, None, None);
-        if let Some(start) = self.agreed_start().await.filter(|start| start.first > lacking) {
+        if let Some(start) = self
+            .agreed_start()
+            .await
+            .filter(|start| start.first > lacking)
+        {
             // The local chain may not have reached that height yet.
             let before = Sequence(start.first.0 - 1);
-            let is_known = self.context.ledger.blocks.is_hash_of(before, &start.parent).unwrap_or(false);
+            let is_known = self
+                .context
+                .ledger
+                .blocks
+                .is_hash_of(before, &start.parent)
+                .unwrap_or(false);
             if is_known {
                 self.with_draft(|draft, _| draft.begin_at(start)).await?;
             }
@@ -58,14 +67,19 @@ impl Archiver {
 
     /// Returns the start of the open segment, if F + 1 validators report the same one.
     async fn agreed_start(&self) -> Option<SegmentStart> {
-        let faulty = self.peers.rules().sets().iter().last().map(ValidatorSet::faulty)?;
+        let faulty = self
+            .peers
+            .rules()
+            .sets()
+            .iter()
+            .last()
+            .map(ValidatorSet::faulty)?;
         let (mut asking, mut starts) = (JoinSet::new(), Vec::new());
         for peer in self.peers.connected() {
             let peers = self.peers.clone();
-            asking.spawn(timeout(
-                SEGMENT_QUERY_TIMEOUT,
-                async move { peers.ask(&peer, &Request::Segment).await },
-            ));
+            asking.spawn(timeout(SEGMENT_QUERY_TIMEOUT, async move {
+                peers.ask(&peer, &Request::Segment).await
+            }));
         }
         while let Some(response) = asking.join_next().await {
             if let Ok(Ok(Ok(Response::Segment(start)))) = response {
@@ -81,9 +95,14 @@ impl Archiver {
     /// Downloads a segment or tail, and adds the blocks that the draft lacks.
     async fn fill_from(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let directory = self.context.ledger.directory.join("archive");
-        let (path, room) = (directory.join("joined"), wmall_runtime::volume::free_bytes(&directory)? / 2);
+        let (path, room) = (
+            directory.join("joined"),
+            wmall_runtime::volume::free_bytes(&directory)? / 2,
+        );
         let (rule, interval) = (self.rule, self.context.ledger.config.checkpoint_interval);
-        self.buckets.fetch(name, &path, (max_segment_bytes(&rule, interval), room)).await?;
+        self.buckets
+            .fetch(name, &path, (max_segment_bytes(&rule, interval), room))
+            .await?;
         let filling = self.with_draft(move |draft, ledger| {
             let file = File::open(&path)?;
             std::fs::remove_file(&path)?;

@@ -67,14 +67,27 @@ struct Epochs {
 impl Epochs {
     fn of(ledger: &Ledger) -> Result<Self, ArchiveError> {
         let genesis: Genesis = decode(&ledger.genesis).map_err(std::io::Error::other)?;
-        let ended = ledger.state().ends()?.into_iter().filter(|end| end.is_last_of_its_epoch());
+        let ended = ledger
+            .state()
+            .ends()?
+            .into_iter()
+            .filter(|end| end.is_last_of_its_epoch());
         let (ends, later): (_, Vec<_>) = ended.filter_map(|end| end.checkpoint.next).unzip();
-        let first = genesis.validators.iter().map(|validator| validator.key).collect();
-        Ok(Self { members: [vec![first], later].concat(), ends })
+        let first = genesis
+            .validators
+            .iter()
+            .map(|validator| validator.key)
+            .collect();
+        Ok(Self {
+            members: [vec![first], later].concat(),
+            ends,
+        })
     }
 
     fn members(&self, epoch: Epoch) -> &[PublicKey] {
-        self.members.get(epoch.0 as usize).map_or(&[], Vec::as_slice)
+        self.members
+            .get(epoch.0 as usize)
+            .map_or(&[], Vec::as_slice)
     }
 }
 
@@ -91,7 +104,11 @@ impl Keys<'_> {
         let (mut listed, mut after) = (Listed::default(), None);
         loop {
             let (page, more) =
-                within(self.store.list(self.bucket.clone(), PREFIX.into(), after, 1000)).await?;
+                within(
+                    self.store
+                        .list(self.bucket.clone(), PREFIX.into(), after, 1000),
+                )
+                .await?;
             after = page.last().map(|entry| entry.name.clone());
             for entry in page {
                 let (Some(place), file) = (place_of(entry.name.as_str()), entry.record.file) else {
@@ -116,7 +133,9 @@ impl Keys<'_> {
 
     /// Stores a record in its epoch's first free slot, unless another validator takes that slot first.
     async fn put(&self, listed: &Listed, epoch: Epoch, bytes: &[u8]) -> Result<(), ArchiveError> {
-        let slot = (0..u32::MAX).find(|slot| !listed.files.contains_key(&(epoch, *slot))).unwrap_or_default();
+        let slot = (0..u32::MAX)
+            .find(|slot| !listed.files.contains_key(&(epoch, *slot)))
+            .unwrap_or_default();
         let object = Some((self.bucket.clone(), ObjectName::new(object((epoch, slot)))?));
         let options = PutOptions {
             object,
@@ -125,7 +144,9 @@ impl Keys<'_> {
             ..PutOptions::default()
         };
         match within(self.store.put(&mut &*bytes, &options)).await {
-            Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => Ok(()),
+            Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {
+                Ok(())
+            }
             put => put.map(drop),
         }
     }
@@ -138,8 +159,12 @@ impl Keys<'_> {
     ) -> Result<Download, ArchiveError> {
         let listed = self.list().await?;
         let keys = Some(self.records.all_keys()).filter(|keys| keys.count() > 0);
-        let download =
-            within(self.store.get_sealed(file, range, keys.ok_or(ArchiveError::NoKey(None))?)).await?;
+        let download = within(self.store.get_sealed(
+            file,
+            range,
+            keys.ok_or(ArchiveError::NoKey(None))?,
+        ))
+        .await?;
         // While keys are still to come, a file that none of the present ones opens may be a good one.
         let missing = (!self.records.has_history()).then_some(Epoch(0));
         if let Some(epoch) = missing.or(listed.unread.first().map(|(epoch, _)| *epoch)) {
@@ -161,11 +186,16 @@ impl Keys<'_> {
     ) -> Trusted {
         let mut trusted = Trusted::new();
         for ((epoch, _), file) in listed {
-            let record = self.records.get(file).filter(|record| record.epoch == *epoch);
+            let record = self
+                .records
+                .get(file)
+                .filter(|record| record.epoch == *epoch);
             let record = record.filter(|record| epochs.members(*epoch).contains(&record.signer));
             // A member that is about to leave must not choose the key of a later epoch.
-            for (of, secret) in
-                record.into_iter().flat_map(|record| record.secrets).filter(|(of, _)| of <= epoch)
+            for (of, secret) in record
+                .into_iter()
+                .flat_map(|record| record.secrets)
+                .filter(|(of, _)| of <= epoch)
             {
                 let keys = trusted.entry(of).or_default();
                 if keys.len() < MAX_KEYS_PER_EPOCH && !keys.contains(&secret) {
@@ -177,29 +207,46 @@ impl Keys<'_> {
     }
 
     /// Returns the key that seals a file whose last block is `height`, once the store has its record.
-    pub(super) async fn sealing(&self, ledger: &Ledger, height: Sequence) -> Result<SealKeys, ArchiveError> {
+    pub(super) async fn sealing(
+        &self,
+        ledger: &Ledger,
+        height: Sequence,
+    ) -> Result<SealKeys, ArchiveError> {
         let (epochs, mut listed) = (Epochs::of(ledger)?, self.list().await?);
         // A restore of the store's metadata loses records, and files that can be salvaged still need them.
         for (file, epoch) in self.records.copies() {
             if !listed.files.values().any(|stored| *stored == file) {
-                self.put(&listed, epoch, &self.records.read_copy(&file)?).await?;
+                self.put(&listed, epoch, &self.records.read_copy(&file)?)
+                    .await?;
                 listed = self.list().await?;
             }
         }
-        let (wanted, own) =
-            (Epoch(epochs.ends.partition_point(|end| *end < height) as u64), self.records.own_key());
+        let (wanted, own) = (
+            Epoch(epochs.ends.partition_point(|end| *end < height) as u64),
+            self.records.own_key(),
+        );
         let mut known = self.trusted(&listed.files, &epochs);
-        for epoch in (0..=wanted.0).map(Epoch).filter(|epoch| epochs.members(*epoch).contains(&own)) {
+        for epoch in (0..=wanted.0)
+            .map(Epoch)
+            .filter(|epoch| epochs.members(*epoch).contains(&own))
+        {
             // A new member may have written an epoch's first record, without the earlier keys.
             let passed = self.trusted(listed.files.range(slots_of(epoch)), &epochs);
-            if listed.unread.range(slots_of(epoch)).next().is_none() && is_incomplete(epoch, &passed, &known)
+            if listed.unread.range(slots_of(epoch)).next().is_none()
+                && is_incomplete(epoch, &passed, &known)
             {
-                known.entry(epoch).or_insert_with(|| vec![wmall_runtime::random::bytes()]);
-                let secrets = known.range(..=epoch).flat_map(|(of, keys)| keys.iter().map(|key| (*of, *key)));
+                known
+                    .entry(epoch)
+                    .or_insert_with(|| vec![wmall_runtime::random::bytes()]);
+                let secrets = known
+                    .range(..=epoch)
+                    .flat_map(|(of, keys)| keys.iter().map(|key| (*of, *key)));
                 self.put(
                     &listed,
                     epoch,
-                    &self.records.create(epoch, epochs.members(epoch), &secrets.collect())?,
+                    &self
+                        .records
+                        .create(epoch, epochs.members(epoch), &secrets.collect())?,
                 )
                 .await?;
                 listed = self.list().await?;
@@ -211,7 +258,9 @@ impl Keys<'_> {
             known = self.trusted(listed.files.range(..unread), &epochs);
         }
         let secret = known.get(&wanted).and_then(|keys| keys.first());
-        Ok(SealKeys::new([*secret.ok_or(ArchiveError::NoKey(Some(wanted)))?]))
+        Ok(SealKeys::new([
+            *secret.ok_or(ArchiveError::NoKey(Some(wanted)))?
+        ]))
     }
 }
 
@@ -224,11 +273,15 @@ mod tests {
         let keys = |first: &[u8], has_own: bool| {
             let own = has_own.then(|| (Epoch(1), vec![[9; 32]]));
             Trusted::from_iter(
-                own.into_iter().chain([(Epoch(0), first.iter().map(|key| [*key; 32]).collect())]),
+                own.into_iter()
+                    .chain([(Epoch(0), first.iter().map(|key| [*key; 32]).collect())]),
             )
         };
         assert!(is_incomplete(Epoch(1), &Trusted::new(), &keys(&[1], false)));
         let lacks = |passed| is_incomplete(Epoch(1), &keys(passed, true), &keys(&[1, 2], true));
-        assert_eq!([&[][..], &[1], &[2, 1], &[3, 4, 5, 6]].map(lacks), [true, true, false, false]);
+        assert_eq!(
+            [&[][..], &[1], &[2, 1], &[3, 4, 5, 6]].map(lacks),
+            [true, true, false, false]
+        );
     }
 }

@@ -174,8 +174,16 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
     };
     // The records of epochs before the first local block are already archived, because an epoch's record is
     // written before any later block.
-    let first = context.ledger.blocks.read(context.ledger.blocks.first()).ok().flatten();
-    let epoch = first.map_or_else(|| context.ledger.state().head().epoch, |block| block.header.epoch);
+    let first = context
+        .ledger
+        .blocks
+        .read(context.ledger.blocks.first())
+        .ok()
+        .flatten();
+    let epoch = first.map_or_else(
+        || context.ledger.state().head().epoch,
+        |block| block.header.epoch,
+    );
     let mut archiver = Archiver {
         context: context.clone(),
         clock,
@@ -198,10 +206,22 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         epoch,
     };
     let (buckets, catalog) = (&*buckets, &*catalog);
-    let sealed = Sealed { context: &context, reader: &reader, index: &index, buckets, catalog, rule };
+    let sealed = Sealed {
+        context: &context,
+        reader: &reader,
+        index: &index,
+        buckets,
+        catalog,
+        rule,
+    };
     tokio::join!(
         Box::pin(archiver.run()),
-        Box::pin(compare::compare((&context, buckets), archived, newer_certificates, &notify)),
+        Box::pin(compare::compare(
+            (&context, buckets),
+            archived,
+            newer_certificates,
+            &notify
+        )),
         Box::pin(upkeep::upkeep(sealed, time)),
     );
     buckets.close().await;
@@ -212,10 +232,15 @@ impl Archiver {
         let _frame = Frame::enter("archive");
         let mut heights = self.context.ledger.subscribe();
         while self.context.ledger.fork().is_none() {
-            let outcome = self.round().instrument(wmall_traces::task("archive", None, None)).await;
+            let outcome = self
+                .round()
+                .instrument(wmall_traces::task("archive", None, None))
+                .await;
             // Until the first comparison succeeds, its error is the reason why nothing is archived.
             if outcome.is_err() || self.context.status.has_compared() {
-                self.context.status.record_outcome(outcome.as_ref().err().map(ToString::to_string));
+                self.context
+                    .status
+                    .record_outcome(outcome.as_ref().err().map(ToString::to_string));
             }
             let pause = match outcome {
                 Ok(true) => Duration::ZERO,
@@ -224,7 +249,9 @@ impl Archiver {
             };
             tokio::time::sleep(pause).await;
             // An idle chain has nothing to archive, but its tail is still checked.
-            let is_tidy = self.outdated.is_none_or(|(before, _)| self.context.turn(before).is_none());
+            let is_tidy = self
+                .outdated
+                .is_none_or(|(before, _)| self.context.turn(before).is_none());
             let is_done = self.verified().0 >= heights.borrow_and_update().stable && is_tidy;
             if is_done && matches!(outcome, Ok(false)) {
                 let _ = tokio::time::timeout(CHECK_TAIL, heights.changed()).await;
@@ -234,7 +261,10 @@ impl Archiver {
 
     /// Returns the last block that this process has verified in the store, in a tail or a sealed segment.
     fn verified(&self) -> Sequence {
-        let sealed = self.draft.as_ref().map_or(0, |draft| draft.first().0.saturating_sub(1));
+        let sealed = self
+            .draft
+            .as_ref()
+            .map_or(0, |draft| draft.first().0.saturating_sub(1));
         self.tail.map_or(Sequence(sealed), |tail| tail.last)
     }
 
@@ -247,9 +277,11 @@ impl Archiver {
         let stepped = crate::spawn::blocking(move || {
             let mut draft = match known {
                 Some(draft) => draft,
-                None => {
-                    Draft::open(&ledger.directory.join("archive"), (&ledger.chain, time), &ledger.blocks)?
-                }
+                None => Draft::open(
+                    &ledger.directory.join("archive"),
+                    (&ledger.chain, time),
+                    &ledger.blocks,
+                )?,
             };
             let done = step(&mut draft, &ledger)?;
             Ok::<_, ArchiveError>((draft, done))
@@ -264,7 +296,9 @@ impl Archiver {
         let _frame = Frame::enter("round");
         self.buckets.check_rules().await?;
         // On timeout, the next round continues the removal. A failure must not hold up archiving.
-        if let Ok(Err(error)) = tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated()).await {
+        if let Ok(Err(error)) =
+            tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated()).await
+        {
             tracing::warn!(
                 name: "tails_that_have_no_use_any_more_can_t_be_removed",
                 %error,
@@ -275,18 +309,24 @@ impl Archiver {
         let stable = Sequence(self.context.ledger.heights().stable);
         // A channel's new members need the next epoch's keys even if it has no block yet.
         if self.context.turn(stable).is_some() {
-            self.buckets.sealing_key(&self.context.ledger, stable.next()).await?;
+            self.buckets
+                .sealing_key(&self.context.ledger, stable.next())
+                .await?;
         }
         let (rule, interval) = (self.rule, self.context.ledger.config.checkpoint_interval);
         let extent = self
-            .with_draft(move |draft, ledger| draft.extend(&ledger.blocks, stable, (&rule, interval)))
+            .with_draft(move |draft, ledger| {
+                draft.extend(&ledger.blocks, stable, (&rule, interval))
+            })
             .await?;
         if let Extent::Lacks(block) = extent {
             // Stop reporting a stale segment start, which could outvote the current one of other validators.
             self.context.status.record_segment(None);
             return self.join(block).await;
         }
-        let Some(start) = self.draft.as_ref().map(|draft| draft.start().clone()) else { return Ok(false) };
+        let Some(start) = self.draft.as_ref().map(|draft| draft.start().clone()) else {
+            return Ok(false);
+        };
         let first = start.first;
         self.context.status.record_segment(Some(start));
         self.check_tail(first).await?;
@@ -300,23 +340,41 @@ impl Archiver {
         if stable <= self.verified() || self.accept_peer_tail(stable).await? {
             return Ok(false);
         }
-        let oldest = self.draft.as_ref().and_then(|draft| draft.time_of(self.verified().next()));
+        let oldest = self
+            .draft
+            .as_ref()
+            .and_then(|draft| draft.time_of(self.verified().next()));
         // Block times can be ahead of the clock if the clocks were set back.
         let age = oldest.map_or(0, |time| self.clock.now().0.abs_diff(time.0));
         if age >= TAIL_AFTER_MS {
-            let last =
-                self.due.as_ref().filter(|due| due.name.kind == Kind::Tail).map_or(stable, |d| d.name.last);
+            let last = self
+                .due
+                .as_ref()
+                .filter(|due| due.name.kind == Kind::Tail)
+                .map_or(stable, |d| d.name.last);
             self.keep(Kind::Tail, last).await?;
         }
         Ok(false)
     }
 
     /// Writes the draft's blocks up to `last` to a local segment file. Returns its archive name and its path.
-    async fn cut(&mut self, kind: Kind, last: Sequence) -> Result<(ArchiveName, PathBuf), ArchiveError> {
+    async fn cut(
+        &mut self,
+        kind: Kind,
+        last: Sequence,
+    ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
         let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
         self.with_draft(move |draft, _| {
             let (path, file) = draft.cut(last, key)?;
-            Ok((ArchiveName { kind, last, first: draft.first(), file }, path))
+            Ok((
+                ArchiveName {
+                    kind,
+                    last,
+                    first: draft.first(),
+                    file,
+                },
+                path,
+            ))
         })
         .await
     }
@@ -324,17 +382,35 @@ impl Archiver {
     /// Makes sure that the store has the file that ends at block `last`. Writes it if no other validator has
     /// done so by this validator's turn. Returns true once the blocks count as archived.
     async fn keep(&mut self, kind: Kind, last: Sequence) -> Result<bool, ArchiveError> {
-        if self.due.as_ref().is_none_or(|due| (due.name.kind, due.name.last) != (kind, last)) {
+        if self
+            .due
+            .as_ref()
+            .is_none_or(|due| (due.name.kind, due.name.last) != (kind, last))
+        {
             let certified = self.context.ledger.state().stable().cloned();
             let certified = certified.filter(|certified| certified.checkpoint.sequence == last);
             let (name, path) = self.cut(kind, last).await?;
-            self.due = Some(Due { name, path, certified });
+            self.due = Some(Due {
+                name,
+                path,
+                certified,
+            });
         }
         let since = *self.due_since.get_or_insert_with(Instant::now);
-        let Some(Due { name, path, certified }) = self.due.clone() else { return Ok(false) };
+        let Some(Due {
+            name,
+            path,
+            certified,
+        }) = self.due.clone()
+        else {
+            return Ok(false);
+        };
         let found = self.buckets.find(&name).await?;
-        let is_turn =
-            || self.context.turn(self.verified().next()).is_some_and(|delay| since.elapsed() >= delay);
+        let is_turn = || {
+            self.context
+                .turn(self.verified().next())
+                .is_some_and(|delay| since.elapsed() >= delay)
+        };
         if found.is_none() && !is_turn() {
             return Ok(false);
         }
@@ -355,8 +431,14 @@ impl Archiver {
     /// Removes the tails that a longer file covers, once this validator's turn has come. Every validator does
     /// this, because the writer may have stopped, or may have written its tail after a longer one existed.
     async fn remove_outdated(&mut self) -> Result<(), ArchiveError> {
-        let Some((before, since)) = self.outdated else { return Ok(()) };
-        if self.context.turn(before).is_none_or(|delay| since.elapsed() < delay) {
+        let Some((before, since)) = self.outdated else {
+            return Ok(());
+        };
+        if self
+            .context
+            .turn(before)
+            .is_none_or(|delay| since.elapsed() < delay)
+        {
             return Ok(());
         }
         // After a restore of the store, the longer file may be gone, leaving these tails as the only copy.
@@ -364,7 +446,9 @@ impl Archiver {
         let is_there = self.buckets.has_beyond(Kind::Tail, before).await?
             || self.buckets.has_beyond(Kind::Segment, last).await?;
         if is_there {
-            self.buckets.remove(&[Kind::Tail, Kind::Checkpoint], before).await?;
+            self.buckets
+                .remove(&[Kind::Tail, Kind::Checkpoint], before)
+                .await?;
         }
         self.outdated = None;
         Ok(())
@@ -377,13 +461,21 @@ impl Archiver {
         let interval = self.context.ledger.config.checkpoint_interval;
         let recent = self.context.ledger.state().recent_checkpoints();
         let fits = |name: &ArchiveName| {
-            let is_at_checkpoint = name.last.0.is_multiple_of(interval) || recent.contains(&name.last);
+            let is_at_checkpoint =
+                name.last.0.is_multiple_of(interval) || recent.contains(&name.last);
             Some(name.first) == first && is_at_checkpoint && !self.invalid.has(name)
         };
-        let found = self.buckets.between(Kind::Tail, self.verified().next(), stable)?.newest(fits);
+        let found = self
+            .buckets
+            .between(Kind::Tail, self.verified().next(), stable)?
+            .newest(fits);
         // There can be any number of invalid names. They must not delay this validator's own tail.
-        let mut found = tokio::time::timeout(PAGE_TIMEOUT, found).await.unwrap_or(Ok(Vec::new()))?;
-        let Some(theirs) = found.pop() else { return Ok(false) };
+        let mut found = tokio::time::timeout(PAGE_TIMEOUT, found)
+            .await
+            .unwrap_or(Ok(Vec::new()))?;
+        let Some(theirs) = found.pop() else {
+            return Ok(false);
+        };
         // Every cut uses the same local file, so the next one overwrites the pending file.
         self.due = None;
         if self.cut(Kind::Tail, theirs.name.last).await?.0 == theirs.name {
@@ -408,7 +500,11 @@ impl Archiver {
             self.context.status.set_gap(ArchivePart::Tail, None);
         }
         (self.due, self.due_since) = (None, None);
-        let before = if name.kind == Kind::Tail { name.last } else { name.last.next() };
+        let before = if name.kind == Kind::Tail {
+            name.last
+        } else {
+            name.last.next()
+        };
         self.outdated = Some((before, Instant::now()));
         if name.last > self.archived {
             self.archived = name.last;

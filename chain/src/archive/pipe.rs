@@ -17,14 +17,22 @@ pub(crate) struct Pipe {
 impl Pipe {
     pub(crate) fn new() -> (Sender<Bytes>, Self) {
         let (sender, parts) = channel(WAITING);
-        (sender, Self { parts, part: Bytes::new() })
+        (
+            sender,
+            Self {
+                parts,
+                part: Bytes::new(),
+            },
+        )
     }
 }
 
 impl Read for Pipe {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
         while self.part.is_empty() {
-            let Some(next) = self.parts.blocking_recv() else { return Ok(0) };
+            let Some(next) = self.parts.blocking_recv() else {
+                return Ok(0);
+            };
             self.part = next;
         }
         (&mut self.part).reader().read(into)

@@ -51,20 +51,30 @@ async fn follow_end(
 ) -> Result<CertifiedCheckpoint, ArchiveError> {
     let (bytes, before) = (buckets.read(name, MAX_PROOF).await?, client.newest());
     let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
-        end.is_last_of_its_epoch() && client.follow(end, &Zip215).is_ok() && client.newest() > before
+        end.is_last_of_its_epoch()
+            && client.follow(end, &Zip215).is_ok()
+            && client.newest() > before
     });
     end.ok_or_else(|| {
-        ArchiveError::NotProven(format!("the file is not a valid record of the end of epoch {before}"))
+        ArchiveError::NotProven(format!(
+            "the file is not a valid record of the end of epoch {before}"
+        ))
     })
 }
 
-pub(crate) async fn read_proof(name: &ArchiveName, buckets: &Buckets) -> Result<SegmentProof, ArchiveError> {
-    decode(&buckets.read(name, MAX_PROOF).await?).map_err(|why| ArchiveError::NotProven(why.to_string()))
+pub(crate) async fn read_proof(
+    name: &ArchiveName,
+    buckets: &Buckets,
+) -> Result<SegmentProof, ArchiveError> {
+    decode(&buckets.read(name, MAX_PROOF).await?)
+        .map_err(|why| ArchiveError::NotProven(why.to_string()))
 }
 
 /// Returns a light client for an epoch of the local history, or `None` if the epoch has not begun here.
 pub(crate) fn local_client(ledger: &Ledger, epoch: Epoch) -> Option<LightClient> {
-    let Some(before) = epoch.0.checked_sub(1) else { return Some(ledger.client.clone()) };
+    let Some(before) = epoch.0.checked_sub(1) else {
+        return Some(ledger.client.clone());
+    };
     let end: CertifiedCheckpoint = decode(&ledger.state().end_of(Epoch(before)).ok()??).ok()?;
     let mut client = LightClient::trusting(ledger.chain, &end.checkpoint).ok()?;
     client.follow(&end, &Zip215).ok().map(|()| client)
@@ -81,8 +91,14 @@ pub(crate) async fn put_proof(
     certified: Option<CertifiedCheckpoint>,
 ) -> Result<(), ArchiveError> {
     let stable = certified.or_else(|| ledger.state().stable().cloned());
-    let Some(checkpoint) = stable.filter(|stable| stable.checkpoint.sequence >= last) else { return Ok(()) };
-    let path = ledger.blocks.prove(last.0, checkpoint.checkpoint.sequence)?;
+    let Some(checkpoint) = stable.filter(|stable| stable.checkpoint.sequence >= last) else {
+        return Ok(());
+    };
+    let path = ledger
+        .blocks
+        .prove(last.0, checkpoint.checkpoint.sequence)?;
     let bytes = encode(&SegmentProof { checkpoint, path });
-    buckets.put_bytes((Kind::Checkpoint, last), bytes, kind != Kind::Tail).await
+    buckets
+        .put_bytes((Kind::Checkpoint, last), bytes, kind != Kind::Tail)
+        .await
 }

@@ -17,13 +17,24 @@ const MAX_SEGMENTS: usize = 16;
 
 /// Explains why the store cannot be trusted with the only copy of a segment that was written at `written_ms`.
 pub(super) fn weakness(protection: &Protection, written_ms: u64, now_ms: u64) -> Option<String> {
-    let Protection { bucket, survives_node_loss, retention_ms, .. } = protection;
-    let left_ms = written_ms.saturating_add(*retention_ms).saturating_sub(now_ms);
+    let Protection {
+        bucket,
+        survives_node_loss,
+        retention_ms,
+        ..
+    } = protection;
+    let left_ms = written_ms
+        .saturating_add(*retention_ms)
+        .saturating_sub(now_ms);
     if !survives_node_loss {
-        Some(format!("the pool of bucket {bucket} does not survive the loss of a node"))
+        Some(format!(
+            "the pool of bucket {bucket} does not survive the loss of a node"
+        ))
     } else if u128::from(left_ms) < MIN_RETENTION_LEFT.as_millis() {
         let days = left_ms / 86_400_000;
-        Some(format!("the retention of a segment in bucket {bucket} ends in {days} days"))
+        Some(format!(
+            "the retention of a segment in bucket {bucket} ends in {days} days"
+        ))
     } else {
         None
     }
@@ -36,20 +47,41 @@ impl Sealed<'_> {
     /// Returns false if a segment is missing from the store, which calls for a scan.
     pub(super) async fn prune(&self, protection: &Protection) -> Result<bool, ArchiveError> {
         let ledger = &self.context.ledger;
-        let Some((needed, newest)) = ledger.snapshots.needed_from().zip(self.catalog.second_newest()) else {
+        let Some((needed, newest)) = ledger
+            .snapshots
+            .needed_from()
+            .zip(self.catalog.second_newest())
+        else {
             return Ok(true);
         };
-        let indexed = self.index.as_ref().map_or(needed, |index| Sequence(index.next()));
+        let indexed = self
+            .index
+            .as_ref()
+            .map_or(needed, |index| Sequence(index.next()));
         let (first, limit) = (ledger.blocks.first(), needed.min(newest).min(indexed));
-        let segments =
-            std::iter::successors(self.catalog.covering(first), |s| self.catalog.covering(s.last.next()));
-        let segments: Vec<ArchiveName> = segments.take_while(|s| s.last < limit).take(MAX_SEGMENTS).collect();
-        let Some(keep_from) = segments.last().map(|segment| segment.last).filter(|last| *last > first) else {
+        let segments = std::iter::successors(self.catalog.covering(first), |s| {
+            self.catalog.covering(s.last.next())
+        });
+        let segments: Vec<ArchiveName> = segments
+            .take_while(|s| s.last < limit)
+            .take(MAX_SEGMENTS)
+            .collect();
+        let Some(keep_from) = segments
+            .last()
+            .map(|segment| segment.last)
+            .filter(|last| *last > first)
+        else {
             return Ok(true);
         };
         for segment in &segments {
-            let Some(placed) = self.buckets.find(segment).await? else { return Ok(false) };
-            if let Some(why) = weakness(protection, placed.written_ms, wmall_runtime::clock::now_ms()) {
+            let Some(placed) = self.buckets.find(segment).await? else {
+                return Ok(false);
+            };
+            if let Some(why) = weakness(
+                protection,
+                placed.written_ms,
+                wmall_runtime::clock::now_ms(),
+            ) {
                 return Err(ArchiveError::NotProven(why));
             }
             self.buckets.check(&placed).await?;
@@ -61,26 +93,51 @@ impl Sealed<'_> {
             index.iter().for_each(|index| index.flush());
             ledger.blocks.prune(keep_from)
         });
-        pruned.await.map_err(|_| ArchiveError::Ended)?.map_err(std::io::Error::other)?;
+        pruned
+            .await
+            .map_err(|_| ArchiveError::Ended)?
+            .map_err(std::io::Error::other)?;
         Ok(true)
     }
 
     /// Makes sure that the store has a valid certificate for a segment.
     async fn ensure_certificate(&self, segment: &ArchiveName) -> Result<(), ArchiveError> {
         let last = segment.last;
-        let hash = self.context.ledger.blocks.read(last)?.ok_or(ArchiveError::Block(last))?.header.hash();
-        for placed in self.buckets.between(Kind::Checkpoint, last, last)?.newest(|_| true).await? {
-            let Ok(SegmentProof { checkpoint, path }) = read_proof(&placed.name, self.buckets).await else {
+        let hash = self
+            .context
+            .ledger
+            .blocks
+            .read(last)?
+            .ok_or(ArchiveError::Block(last))?
+            .header
+            .hash();
+        for placed in self
+            .buckets
+            .between(Kind::Checkpoint, last, last)?
+            .newest(|_| true)
+            .await?
+        {
+            let Ok(SegmentProof { checkpoint, path }) =
+                read_proof(&placed.name, self.buckets).await
+            else {
                 continue;
             };
             let client = local_client(&self.context.ledger, checkpoint.checkpoint.epoch);
-            if client
-                .is_some_and(|client| client.check_block((last, &hash), &path, &checkpoint, &Zip215).is_ok())
-            {
+            if client.is_some_and(|client| {
+                client
+                    .check_block((last, &hash), &path, &checkpoint, &Zip215)
+                    .is_ok()
+            }) {
                 return Ok(());
             }
         }
-        put_proof(&self.context.ledger, self.buckets, (Kind::Segment, last), None).await
+        put_proof(
+            &self.context.ledger,
+            self.buckets,
+            (Kind::Segment, last),
+            None,
+        )
+        .await
     }
 }
 
@@ -95,13 +152,30 @@ mod tests {
         const DAY: u64 = 86_400_000;
         let judge = |survives_node_loss, retention_ms, age_days: u64| {
             let bucket = "chain".parse().unwrap();
-            let protection = Protection { bucket, survives_node_loss, retention_ms, map_version: 1 };
+            let protection = Protection {
+                bucket,
+                survives_node_loss,
+                retention_ms,
+                map_version: 1,
+            };
             weakness(&protection, DAY, (1 + age_days) * DAY)
         };
-        assert!(judge(false, RETAIN_FOREVER_MS, 0).unwrap().contains("loss of a node"));
+        assert!(
+            judge(false, RETAIN_FOREVER_MS, 0)
+                .unwrap()
+                .contains("loss of a node")
+        );
         assert_eq!(judge(true, RETAIN_FOREVER_MS, 100_000), None);
         assert_eq!(judge(true, 365 * DAY, 275), None);
-        assert!(judge(true, 365 * DAY, 276).unwrap().contains("ends in 89 days"));
-        assert!(judge(true, 365 * DAY, 400).unwrap().contains("ends in 0 days"));
+        assert!(
+            judge(true, 365 * DAY, 276)
+                .unwrap()
+                .contains("ends in 89 days")
+        );
+        assert!(
+            judge(true, 365 * DAY, 400)
+                .unwrap()
+                .contains("ends in 0 days")
+        );
     }
 }

@@ -54,7 +54,9 @@ impl ArchiveReader {
 
     async fn buckets(&self) -> Result<&Buckets, ArchiveError> {
         self.buckets
-            .get_or_try_init(|| Buckets::open_for(&self.store, &self.chain, self.key_records.clone()))
+            .get_or_try_init(|| {
+                Buckets::open_for(&self.store, &self.chain, self.key_records.clone())
+            })
             .await
     }
 
@@ -69,13 +71,18 @@ impl ArchiveReader {
         height: Sequence,
         path: &Path,
     ) -> Result<Option<SegmentReader<BufReader<File>>>, ArchiveError> {
-        let Some(name) = self.catalog.covering(height) else { return Ok(None) };
+        let Some(name) = self.catalog.covering(height) else {
+            return Ok(None);
+        };
         let buckets = self.buckets().await?;
         let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
         buckets.fetch(&name, path, (room, room)).await?;
         let file = File::open(path)?;
         std::fs::remove_file(path)?;
-        Ok(Some(SegmentReader::open(BufReader::new(file), &self.chain)?))
+        Ok(Some(SegmentReader::open(
+            BufReader::new(file),
+            &self.chain,
+        )?))
     }
 
     /// Reads a block and verifies it against the block log's history tree. `stable` bounds the search, since
@@ -85,7 +92,11 @@ impl ArchiveReader {
         height: Sequence,
         (blocks, stable): (&BlockLog, Sequence),
     ) -> Result<StoredBlock, ArchiveError> {
-        let _reader = self.readers.acquire().await.map_err(|_| ArchiveError::Ended)?;
+        let _reader = self
+            .readers
+            .acquire()
+            .await
+            .map_err(|_| ArchiveError::Ended)?;
         let buckets = self.buckets().await?;
         if let Some(name) = self.catalog.covering(height) {
             match buckets.block(&name, height, &self.chain).await {
@@ -103,7 +114,9 @@ impl ArchiveReader {
             while let Some(placed) = candidates.find(fits).await? {
                 let read = buckets.block(&placed.name, height, &self.chain).await;
                 let why = match read {
-                    Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
+                    Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => {
+                        return Ok(block);
+                    }
                     Ok(_) => ArchiveError::NotProven(format!(
                         "block {height} in the file does not match the local history"
                     )),
@@ -112,7 +125,9 @@ impl ArchiveReader {
                 self.invalid().skip_if_invalid(&placed.name, why)?;
             }
         }
-        Err(ArchiveError::NotProven(format!("no file in the archive contains block {height}")))
+        Err(ArchiveError::NotProven(format!(
+            "no file in the archive contains block {height}"
+        )))
     }
 }
 
@@ -120,7 +135,9 @@ impl ArchiveReader {
 impl PrunedBlocks for ArchiveReader {
     async fn read(&self, height: Sequence, ledger: &Ledger) -> Result<StoredBlock, StateError> {
         let stable = Sequence(ledger.heights().stable);
-        self.read_block(height, (&ledger.blocks, stable)).await.map_err(|e| StateError(e.to_string()))
+        self.read_block(height, (&ledger.blocks, stable))
+            .await
+            .map_err(|e| StateError(e.to_string()))
     }
 
     async fn open_segment(
@@ -128,6 +145,8 @@ impl PrunedBlocks for ArchiveReader {
         height: Sequence,
         path: &Path,
     ) -> Result<Option<SegmentReader<BufReader<File>>>, StateError> {
-        self.download_segment(height, path).await.map_err(|e| StateError(e.to_string()))
+        self.download_segment(height, path)
+            .await
+            .map_err(|e| StateError(e.to_string()))
     }
 }

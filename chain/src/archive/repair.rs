@@ -15,19 +15,36 @@ use super::scan::{Missing, Sealed};
 
 impl Sealed<'_> {
     /// Restores one missing item. `genesis_time` is the time before block 1.
-    pub(super) async fn repair(&self, missing: Missing, genesis_time: Time) -> Result<(), ArchiveError> {
+    pub(super) async fn repair(
+        &self,
+        missing: Missing,
+        genesis_time: Time,
+    ) -> Result<(), ArchiveError> {
         match missing {
             Missing::Certificate(segment) => {
-                put_proof(&self.context.ledger, self.buckets, (Kind::Segment, segment.last), None).await
+                put_proof(
+                    &self.context.ledger,
+                    self.buckets,
+                    (Kind::Segment, segment.last),
+                    None,
+                )
+                .await
             }
             Missing::EpochRecord(epoch, end) => {
-                let record = self.context.ledger.state().end_of(epoch)?.ok_or(ArchiveError::Block(end))?;
+                let record = self
+                    .context
+                    .ledger
+                    .state()
+                    .end_of(epoch)?
+                    .ok_or(ArchiveError::Block(end))?;
                 self.buckets.put_epoch_end(epoch, record).await
             }
             Missing::Blocks { first, last, known } => {
                 let directory = self.context.ledger.directory.join("archive/repair");
                 tokio::fs::create_dir_all(&directory).await?;
-                let repaired = self.repair_blocks(&directory, (first, last), known, genesis_time).await;
+                let repaired = self
+                    .repair_blocks(&directory, (first, last), known, genesis_time)
+                    .await;
                 tokio::fs::remove_dir_all(&directory).await?;
                 repaired
             }
@@ -47,14 +64,17 @@ impl Sealed<'_> {
             }
             if first < self.context.ledger.blocks.first() {
                 let path = directory.join("salvaged");
-                self.buckets.salvage(&self.catalog.manifest(&name)?, &path).await?;
+                self.buckets
+                    .salvage(&self.catalog.manifest(&name)?, &path)
+                    .await?;
                 return self.store(&name, &path).await;
             }
         }
         let (mut next, mut replaced) = (first, known);
         while next <= last {
-            let (name, path) =
-                self.rebuild(directory, self.start_at(next, genesis_time).await?, last).await?;
+            let (name, path) = self
+                .rebuild(directory, self.start_at(next, genesis_time).await?, last)
+                .await?;
             self.store(&name, &path).await?;
             replaced = replaced.filter(|known| *known != name);
             next = name.last.next();
@@ -62,17 +82,34 @@ impl Sealed<'_> {
         Ok(replaced.map_or(Ok(()), |name| self.catalog.remove(&name))?)
     }
 
-    async fn start_at(&self, first: Sequence, genesis_time: Time) -> Result<SegmentStart, ArchiveError> {
+    async fn start_at(
+        &self,
+        first: Sequence,
+        genesis_time: Time,
+    ) -> Result<SegmentStart, ArchiveError> {
         if first < self.context.ledger.blocks.first() {
             return Err(ArchiveError::Block(first));
         }
         let before = Sequence(first.0 - 1);
         if before.0 == 0 {
-            return Ok(SegmentStart::genesis(&self.context.ledger.chain, genesis_time));
+            return Ok(SegmentStart::genesis(
+                &self.context.ledger.chain,
+                genesis_time,
+            ));
         }
-        let header = self.reader.read_block(before).await?.ok_or(ArchiveError::Block(before))?.header;
+        let header = self
+            .reader
+            .read_block(before)
+            .await?
+            .ok_or(ArchiveError::Block(before))?
+            .header;
         let history = self.context.ledger.blocks.frontier_before(before)?;
-        Ok(SegmentStart { first, parent: header.hash(), time: header.time, history })
+        Ok(SegmentStart {
+            first,
+            parent: header.hash(),
+            time: header.time,
+            history,
+        })
     }
 
     /// Writes the segment that begins at `start` to a file. It ends where the chain's rule cuts it, or at `last`.
@@ -82,10 +119,18 @@ impl Sealed<'_> {
         start: SegmentStart,
         last: Sequence,
     ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
-        let (ledger, rule, directory) = (self.context.ledger.clone(), self.rule, directory.to_path_buf());
+        let (ledger, rule, directory) = (
+            self.context.ledger.clone(),
+            self.rule,
+            directory.to_path_buf(),
+        );
         let rebuilt = crate::spawn::blocking(move || {
             let mut draft = Draft::begin(&directory, &ledger.chain, start)?;
-            let last = match draft.extend(&ledger.blocks, last, (&rule, ledger.config.checkpoint_interval))? {
+            let last = match draft.extend(
+                &ledger.blocks,
+                last,
+                (&rule, ledger.config.checkpoint_interval),
+            )? {
                 Extent::Full(last) => last,
                 Extent::Open => last,
                 Extent::Lacks(block) => return Err(ArchiveError::Block(block)),
@@ -93,15 +138,28 @@ impl Sealed<'_> {
             Ok((draft, last))
         });
         let (mut draft, last) = rebuilt.await.map_err(|_| ArchiveError::Ended)??;
-        let (first, key) = (draft.first(), self.buckets.sealing_key(&self.context.ledger, last).await?);
-        let (path, file) =
-            crate::spawn::blocking(move || draft.cut(last, key)).await.map_err(|_| ArchiveError::Ended)??;
-        Ok((ArchiveName { kind: Kind::Segment, last, first, file }, path))
+        let (first, key) = (
+            draft.first(),
+            self.buckets.sealing_key(&self.context.ledger, last).await?,
+        );
+        let (path, file) = crate::spawn::blocking(move || draft.cut(last, key))
+            .await
+            .map_err(|_| ArchiveError::Ended)??;
+        Ok((
+            ArchiveName {
+                kind: Kind::Segment,
+                last,
+                first,
+                file,
+            },
+            path,
+        ))
     }
 
     async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
         let placed = self.buckets.put(name, path).await?;
-        self.catalog.add(name, &self.buckets.check(&placed).await?)?;
+        self.catalog
+            .add(name, &self.buckets.check(&placed).await?)?;
         tracing::info!(
             name: "a_missing_segment_is_back_in_the_archive",
             %name,

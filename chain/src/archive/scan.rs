@@ -24,7 +24,11 @@ use crate::storage::reader::BlockReader;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Missing {
     /// The blocks `first..=last`. `known` is the segment that had them, if the catalog lists it.
-    Blocks { first: Sequence, last: Sequence, known: Option<ArchiveName> },
+    Blocks {
+        first: Sequence,
+        last: Sequence,
+        known: Option<ArchiveName>,
+    },
     /// The certificate of a segment.
     Certificate(ArchiveName),
     /// The record of an epoch that ended at this block.
@@ -73,23 +77,35 @@ pub(super) struct Scanned {
 
 impl Sealed<'_> {
     /// Scans blocks 1 to `end`. `invalid` remembers invalid files between scans.
-    pub(super) async fn scan(&self, end: Sequence, invalid: &mut NameSet) -> Result<Scanned, ArchiveError> {
+    pub(super) async fn scan(
+        &self,
+        end: Sequence,
+        invalid: &mut NameSet,
+    ) -> Result<Scanned, ArchiveError> {
         let mut missing = self.catalog_unknown(end, invalid).await?;
         let (mut listed, mut oldest_written_ms) = (BTreeSet::new(), None::<u64>);
-        let segments = self.buckets.between(Kind::Segment, Sequence(1), end)?.each(|placed| {
-            if self.catalog.contains(&placed.name) {
-                listed.insert(placed.name);
-                oldest_written_ms =
-                    Some(oldest_written_ms.map_or(placed.written_ms, |ms| ms.min(placed.written_ms)));
-            }
-        });
+        let segments = self
+            .buckets
+            .between(Kind::Segment, Sequence(1), end)?
+            .each(|placed| {
+                if self.catalog.contains(&placed.name) {
+                    listed.insert(placed.name);
+                    oldest_written_ms = Some(
+                        oldest_written_ms.map_or(placed.written_ms, |ms| ms.min(placed.written_ms)),
+                    );
+                }
+            });
         segments.await?;
         let certified = self.heights_of(Kind::Checkpoint, end).await?;
         let mut next = Sequence(1);
         while let Some(name) = self.catalog.next_from(next).filter(|name| name.last <= end) {
             // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
             if !listed.contains(&name) && self.buckets.find(&name).await?.is_none() {
-                missing.push(Missing::Blocks { first: name.first, last: name.last, known: Some(name) });
+                missing.push(Missing::Blocks {
+                    first: name.first,
+                    last: name.last,
+                    known: Some(name),
+                });
             }
             if !certified.contains(&name.last) && !self.exists(Kind::Checkpoint, name.last).await? {
                 missing.push(Missing::Certificate(name));
@@ -98,26 +114,43 @@ impl Sealed<'_> {
         }
         missing.sort_by_key(Missing::first_block);
         missing.extend(self.missing_epoch_records().await?);
-        Ok(Scanned { missing, oldest_written_ms })
+        Ok(Scanned {
+            missing,
+            oldest_written_ms,
+        })
     }
 
     /// Finds the missing epoch records. A record is expected once a later block is persisted, because it is
     /// written before the first file that has such a block.
     async fn missing_epoch_records(&self) -> Result<Vec<Missing>, ArchiveError> {
-        let (ends, persisted) = (self.context.ledger.state().ends()?, self.context.consensus.persisted());
-        let recorded = self.heights_of(Kind::Epoch, Sequence(ends.len() as u64)).await?;
+        let (ends, persisted) = (
+            self.context.ledger.state().ends()?,
+            self.context.consensus.persisted(),
+        );
+        let recorded = self
+            .heights_of(Kind::Epoch, Sequence(ends.len() as u64))
+            .await?;
         let mut missing = Vec::new();
-        for end in ends.iter().filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence < persisted)
+        for end in ends
+            .iter()
+            .filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence < persisted)
         {
             let number = Sequence(end.checkpoint.epoch.0);
             if !recorded.contains(&number) && !self.exists(Kind::Epoch, number).await? {
-                missing.push(Missing::EpochRecord(end.checkpoint.epoch, end.checkpoint.sequence));
+                missing.push(Missing::EpochRecord(
+                    end.checkpoint.epoch,
+                    end.checkpoint.sequence,
+                ));
             }
         }
         Ok(missing)
     }
 
-    async fn heights_of(&self, kind: Kind, end: Sequence) -> Result<BTreeSet<Sequence>, ArchiveError> {
+    async fn heights_of(
+        &self,
+        kind: Kind,
+        end: Sequence,
+    ) -> Result<BTreeSet<Sequence>, ArchiveError> {
         let mut heights = BTreeSet::new();
         self.buckets
             .between(kind, Sequence(0), end)?
@@ -127,7 +160,12 @@ impl Sealed<'_> {
     }
 
     async fn exists(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
-        Ok(self.buckets.between(kind, height, height)?.find(|_| true).await?.is_some())
+        Ok(self
+            .buckets
+            .between(kind, height, height)?
+            .find(|_| true)
+            .await?
+            .is_some())
     }
 
     /// Adds the store's segments to the catalog wherever it has none. Returns the ranges that remain uncovered.
@@ -146,14 +184,31 @@ impl Sealed<'_> {
                 continue;
             }
             let is_later = |name: &ArchiveName| name.first > next && !invalid.has(name);
-            let listed = self.buckets.between(Kind::Segment, next, end)?.find(is_later).await?;
-            let later = [listed.map(|placed| placed.name), self.catalog.next_from(next)];
-            let resumes = later.into_iter().flatten().map(|name| name.first).fold(end.next(), Sequence::min);
+            let listed = self
+                .buckets
+                .between(Kind::Segment, next, end)?
+                .find(is_later)
+                .await?;
+            let later = [
+                listed.map(|placed| placed.name),
+                self.catalog.next_from(next),
+            ];
+            let resumes = later
+                .into_iter()
+                .flatten()
+                .map(|name| name.first)
+                .fold(end.next(), Sequence::min);
             let last = Sequence(resumes.0 - 1);
             match missing.last_mut() {
                 // An invalid name in the middle of a gap must not split it.
-                Some(Missing::Blocks { last: before, .. }) if before.next() == next => *before = last,
-                _ => missing.push(Missing::Blocks { first: next, last, known: None }),
+                Some(Missing::Blocks { last: before, .. }) if before.next() == next => {
+                    *before = last
+                }
+                _ => missing.push(Missing::Blocks {
+                    first: next,
+                    last,
+                    known: None,
+                }),
             }
             next = resumes;
         }
@@ -167,17 +222,29 @@ impl Sealed<'_> {
         end: Sequence,
         invalid: &mut NameSet,
     ) -> Result<bool, ArchiveError> {
-        let longest = self.rule.blocks.saturating_add(self.context.ledger.config.checkpoint_interval);
+        let longest = self
+            .rule
+            .blocks
+            .saturating_add(self.context.ledger.config.checkpoint_interval);
         let until = Sequence(next.0.saturating_add(longest)).min(end);
         let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
-        let found = self.buckets.between(Kind::Segment, next, until)?.newest(fits).await?;
+        let found = self
+            .buckets
+            .between(Kind::Segment, next, until)?
+            .newest(fits)
+            .await?;
         for name in found.iter().rev().map(|placed| &placed.name) {
             // Reading the whole archive would take days. A segment is read only if local blocks will be pruned
             // on its account, or if several files claim the same blocks.
             let must_read = found.len() > 1 || name.last >= self.context.ledger.blocks.first();
-            match if must_read { self.verify(name).await } else { Ok(()) } {
+            match if must_read {
+                self.verify(name).await
+            } else {
+                Ok(())
+            } {
                 Ok(()) => {
-                    self.catalog.add(name, &self.buckets.manifest(name).await?)?;
+                    self.catalog
+                        .add(name, &self.buckets.manifest(name).await?)?;
                     return Ok(true);
                 }
                 Err(error) if error.is_permanent() => invalid.add(*name),
@@ -190,14 +257,18 @@ impl Sealed<'_> {
     /// Reads a whole segment, and checks that its blocks are those of the local history.
     async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let (chain, blocks) = (self.context.ledger.chain, &self.context.ledger.blocks);
-        let wrong = || ArchiveError::NotProven(format!("{name} does not contain the chain's blocks"));
+        let wrong =
+            || ArchiveError::NotProven(format!("{name} does not contain the chain's blocks"));
         if self.buckets.start_of(name, &chain).await?.first != name.first {
             return Err(wrong());
         }
-        let max_bytes = max_segment_bytes(&self.rule, self.context.ledger.config.checkpoint_interval);
+        let max_bytes =
+            max_segment_bytes(&self.rule, self.context.ledger.config.checkpoint_interval);
         let read = move |from| last_header(from, &chain);
-        let last =
-            self.buckets.fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read).await?;
+        let last = self
+            .buckets
+            .fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read)
+            .await?;
         if last.sequence == name.last && blocks.is_hash_of(name.last, &last.hash())? {
             Ok(())
         } else {

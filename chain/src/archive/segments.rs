@@ -13,7 +13,8 @@ use super::error::ArchiveError;
 /// Returns an upper bound on a segment's size in bytes. A segment can exceed the rule's size, because it is
 /// cut only at the next checkpoint.
 pub(crate) fn max_segment_bytes(rule: &ArchiveRule, checkpoint_interval: u64) -> u64 {
-    rule.bytes.saturating_add(checkpoint_interval.saturating_mul(2 * MAX_BLOCK_BYTES as u64))
+    rule.bytes
+        .saturating_add(checkpoint_interval.saturating_mul(2 * MAX_BLOCK_BYTES as u64))
 }
 
 /// Finds a file that contains block `next`: a sealed segment, or else a tail. `wanted` is the last block that

@@ -29,7 +29,9 @@ pub(super) struct SnapshotFiles {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, ArchiveError> {
-    Ok(crate::spawn::blocking(work).await.map_err(|_| ArchiveError::Ended)??)
+    Ok(crate::spawn::blocking(work)
+        .await
+        .map_err(|_| ArchiveError::Ended)??)
 }
 
 impl SnapshotFiles {
@@ -39,26 +41,47 @@ impl SnapshotFiles {
         snapshot: &LocalSnapshot,
         key: Option<SealKeys>,
     ) -> Result<Self, ArchiveError> {
-        let (mut files, mut index) =
-            (Vec::from_iter(snapshot.files()), snapshot.index.to_bytes(&ledger.chain));
+        let (mut files, mut index) = (
+            Vec::from_iter(snapshot.files()),
+            snapshot.index.to_bytes(&ledger.chain),
+        );
         if let Some(key) = key {
             let snapshots = ledger.snapshots.clone();
             (files, index) = blocking(move || {
-                let pair =
-                    |file: &FileId| Ok((*file, file_id(key.reader(File::open(snapshots.path(file))?)?)?));
-                let table: Vec<(FileId, FileId)> = files.iter().map(pair).collect::<io::Result<_>>()?;
+                let pair = |file: &FileId| {
+                    Ok((
+                        *file,
+                        file_id(key.reader(File::open(snapshots.path(file))?)?)?,
+                    ))
+                };
+                let table: Vec<(FileId, FileId)> =
+                    files.iter().map(pair).collect::<io::Result<_>>()?;
                 let stored = table.iter().map(|(_, stored)| *stored).collect();
-                Ok((stored, key.seal(&encode(&(index, table))).map_err(io::Error::other)?))
+                Ok((
+                    stored,
+                    key.seal(&encode(&(index, table)))
+                        .map_err(io::Error::other)?,
+                ))
             })
             .await?;
         }
         files.push(file_id(&index[..])?);
-        let kinds = snapshot.index.parts.iter().map(|_| Kind::Part).chain([Kind::History, Kind::Snapshot]);
+        let kinds = snapshot
+            .index
+            .parts
+            .iter()
+            .map(|_| Kind::Part)
+            .chain([Kind::History, Kind::Snapshot]);
         let at = snapshot.index.sequence;
         Ok(Self {
             names: kinds
                 .zip(files)
-                .map(|(kind, file)| ArchiveName { kind, last: at, first: at, file })
+                .map(|(kind, file)| ArchiveName {
+                    kind,
+                    last: at,
+                    first: at,
+                    file,
+                })
                 .collect(),
             index,
         })
@@ -72,7 +95,9 @@ pub(super) async fn put_file(
     (name, path): (&ArchiveName, PathBuf),
     key: Option<SealKeys>,
 ) -> Result<(), ArchiveError> {
-    let Some(key) = key else { return buckets.put(name, &path).await.map(drop) };
+    let Some(key) = key else {
+        return buckets.put(name, &path).await.map(drop);
+    };
     let sealed = ledger.directory.join("snapshot-part.sealed");
     let out = sealed.clone();
     let written = blocking(move || {
@@ -101,5 +126,8 @@ pub(crate) async fn read_index(
             .map_err(|why| ArchiveError::NotProven(why.to_string()))?,
         None => (buckets.read(name, MAX_INDEX).await?, Vec::new()),
     };
-    Ok((SnapshotIndex::read(&index, &ledger.chain)?, table.into_iter().collect()))
+    Ok((
+        SnapshotIndex::read(&index, &ledger.chain)?,
+        table.into_iter().collect(),
+    ))
 }

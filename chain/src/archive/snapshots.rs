@@ -40,10 +40,16 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
         }
     };
     loop {
-        while let Some(newest) = snapshots.newest().filter(|newest| newest.index.sequence > done) {
+        while let Some(newest) = snapshots
+            .newest()
+            .filter(|newest| newest.index.sequence > done)
+        {
             let sequence = newest.index.sequence;
             let task = wmall_traces::task("snapshot", None, None);
-            match keep(&context, &snapshots, &buckets, &newest).instrument(task).await {
+            match keep(&context, &snapshots, &buckets, &newest)
+                .instrument(task)
+                .await
+            {
                 Ok(names) => {
                     (done, archived) = (sequence, names);
                     context.status.set_gap(ArchivePart::Snapshot, None);
@@ -64,10 +70,18 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
         }
         if snapshots.at(done).is_some()
             && context.turn(done).is_some()
-            && is_missing(&buckets, done, &archived).await.is_ok_and(|is_missing| is_missing)
+            && is_missing(&buckets, done, &archived)
+                .await
+                .is_ok_and(|is_missing| is_missing)
         {
             let description = format!("the snapshot of block {done}");
-            context.status.set_gap(ArchivePart::Snapshot, Some(Gap { first_block: None, description }));
+            context.status.set_gap(
+                ArchivePart::Snapshot,
+                Some(Gap {
+                    first_block: None,
+                    description,
+                }),
+            );
             done = Sequence(0);
         }
         check_at = Instant::now() + buckets.interval(CHECK);
@@ -82,10 +96,17 @@ async fn is_missing(
 ) -> Result<bool, ArchiveError> {
     let mut missing = BTreeSet::from_iter(names.iter().copied());
     for kind in [Kind::Part, Kind::History, Kind::Snapshot] {
-        buckets.at(kind, height)?.each(|placed| _ = missing.remove(&placed.name)).await?;
+        buckets
+            .at(kind, height)?
+            .each(|placed| _ = missing.remove(&placed.name))
+            .await?;
     }
     Ok(!missing.is_empty()
-        || buckets.between(Kind::Checkpoint, height, height)?.find(|_| true).await?.is_none())
+        || buckets
+            .between(Kind::Checkpoint, height, height)?
+            .find(|_| true)
+            .await?
+            .is_none())
 }
 
 /// Makes sure that the store has a snapshot, writing it if no other validator has done so by this validator's
@@ -101,17 +122,27 @@ async fn keep(
     let key = buckets.sealing_key(&context.ledger, sequence).await?;
     let SnapshotFiles { names: all, index } =
         SnapshotFiles::of(&context.ledger, snapshot, key.clone()).await?;
-    let Some(there) = wait_for_turn(context, buckets, (sequence, &all)).await? else { return Ok(all) };
+    let Some(there) = wait_for_turn(context, buckets, (sequence, &all)).await? else {
+        return Ok(all);
+    };
     for (part, local) in all.iter().zip(snapshot.files()).skip(there) {
         if buckets.find(part).await?.is_none() {
-            put_file(&context.ledger, buckets, (part, snapshots.path(&local)), key.clone()).await?;
+            put_file(
+                &context.ledger,
+                buckets,
+                (part, snapshots.path(&local)),
+                key.clone(),
+            )
+            .await?;
         }
     }
     // Every validator writes the proofs, so a writer that omits them does no harm.
     put_proofs(&context.ledger, buckets, snapshot).await?;
     if there < all.len() {
         // Write the index last, so that a reader who finds it also finds the other files.
-        buckets.put_bytes((Kind::Snapshot, sequence), index, false).await?;
+        buckets
+            .put_bytes((Kind::Snapshot, sequence), index, false)
+            .await?;
         tracing::info!(
             name: "a_snapshot_of_the_state_is_archived",
             height = %sequence,
@@ -119,11 +150,19 @@ async fn keep(
         );
     }
     // Decide what is old from the local snapshots, because names in the archive may be forged.
-    let Some(oldest) = snapshots.oldest() else { return Ok(all) };
+    let Some(oldest) = snapshots.oldest() else {
+        return Ok(all);
+    };
     // Keep this snapshot even if newer local ones have replaced it, since none of those is archived yet.
-    let removing = buckets.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
+    let removing = buckets.remove(
+        &[Kind::Snapshot, Kind::Part, Kind::History],
+        oldest.min(sequence),
+    );
     // On timeout, the removal continues after the next snapshot.
-    tokio::time::timeout(SNAPSHOT_REMOVAL_TIMEOUT, removing).await.unwrap_or(Ok(())).map(|()| all)
+    tokio::time::timeout(SNAPSHOT_REMOVAL_TIMEOUT, removing)
+        .await
+        .unwrap_or(Ok(()))
+        .map(|()| all)
 }
 
 /// Waits until all files of a snapshot are in the store, or until this validator's turn has come.
@@ -138,7 +177,12 @@ async fn wait_for_turn(
     let _frame = Frame::enter("waiting for its turn");
     let (mut since, mut there) = (Instant::now(), 0);
     // Give up if a newer snapshot has been taken.
-    while context.ledger.snapshots.newest().is_some_and(|newest| newest.index.sequence == sequence) {
+    while context
+        .ledger
+        .snapshots
+        .newest()
+        .is_some_and(|newest| newest.index.sequence == sequence)
+    {
         // While new parts keep appearing, another validator is uploading, so restart the wait.
         while let Some(next) = files.get(there)
             && buckets.find(next).await?.is_some()
@@ -162,7 +206,9 @@ async fn put_proofs(
 ) -> Result<(), ArchiveError> {
     // The records of recent epochs may not have been written with a segment yet.
     for end in &snapshot.ends {
-        buckets.put_epoch_end(end.checkpoint.epoch, encode(end)).await?;
+        buckets
+            .put_epoch_end(end.checkpoint.epoch, encode(end))
+            .await?;
     }
     let place = (Kind::Snapshot, snapshot.index.sequence);
     put_proof(ledger, buckets, place, Some(snapshot.checkpoint.clone())).await

@@ -68,13 +68,19 @@ impl ArchiveStatus {
     pub(crate) fn limit_persisted(&self, persisted: u64) -> u64 {
         let archive = self.archive();
         let firsts = archive.gaps.values().filter_map(|gap| gap.first_block);
-        firsts.map(|first| first.0.saturating_sub(1)).fold(persisted, u64::min)
+        firsts
+            .map(|first| first.0.saturating_sub(1))
+            .fold(persisted, u64::min)
     }
 
     /// Returns the archive's condition as the status reports it.
     pub(crate) fn archive_view(&self) -> ArchiveView {
         let archive = self.archive();
-        let gaps: Vec<&str> = archive.gaps.values().map(|gap| gap.description.as_str()).collect();
+        let gaps: Vec<&str> = archive
+            .gaps
+            .values()
+            .map(|gap| gap.description.as_str())
+            .collect();
         ArchiveView {
             gap: (!gaps.is_empty()).then(|| gaps.join("; ")),
             weakness: archive.weakness.clone(),
@@ -95,13 +101,17 @@ impl ArchiveStatus {
 
     /// Whether the last comparison found a certificate above this height.
     pub(crate) fn is_archive_ahead_of(&self, height: u64) -> bool {
-        self.archive().newer_certificate.is_some_and(|newer| newer > height)
+        self.archive()
+            .newer_certificate
+            .is_some_and(|newer| newer > height)
     }
 
     /// Whether a validator at this stable height may change the archive. A validator that was restored from a
     /// backup must not add a conflicting history, nor remove the tail that proves the conflict.
     pub(crate) fn may_write_archive(&self, stable: u64) -> bool {
-        self.archive().newer_certificate.is_some_and(|newer| newer <= stable)
+        self.archive()
+            .newer_certificate
+            .is_some_and(|newer| newer <= stable)
     }
 
     /// Returns why archiving fails, if it does.
@@ -143,16 +153,26 @@ mod tests {
     #[test]
     fn archive_is_writable_only_after_reaching_its_newest_certificate() {
         let status = ArchiveStatus::default();
-        assert!(!status.may_write_archive(10), "the archive has not been compared yet");
+        assert!(
+            !status.may_write_archive(10),
+            "the archive has not been compared yet"
+        );
         status.record_comparison(Some(Sequence(50)));
-        assert_eq!([40, 50].map(|stable| status.may_write_archive(stable)), [false, true]);
+        assert_eq!(
+            [40, 50].map(|stable| status.may_write_archive(stable)),
+            [false, true]
+        );
     }
 
     #[test]
     fn persisted_height_stops_before_the_first_gap() {
         let status = ArchiveStatus::default();
-        let gap =
-            |first: Option<u64>| Some(Gap { first_block: first.map(Sequence), description: "x".into() });
+        let gap = |first: Option<u64>| {
+            Some(Gap {
+                first_block: first.map(Sequence),
+                description: "x".into(),
+            })
+        };
         status.set_gap(ArchivePart::Snapshot, gap(None));
         assert_eq!(status.limit_persisted(70), 70);
         status.set_gap(ArchivePart::Tail, gap(Some(61)));

@@ -18,16 +18,31 @@ impl Archiver {
             return Ok(());
         }
         if let Some(tail) = self.tail {
-            let has_proof = self.buckets.at(Kind::Checkpoint, tail.last)?.find(|_| true).await?.is_some();
+            let has_proof = self
+                .buckets
+                .at(Kind::Checkpoint, tail.last)?
+                .find(|_| true)
+                .await?
+                .is_some();
             if self.buckets.find(&tail).await?.is_none() {
                 self.tail = None;
             } else if !has_proof && self.context.turn(first).is_some() {
-                put_proof(&self.context.ledger, &self.buckets, (Kind::Tail, tail.last), None).await?;
+                put_proof(
+                    &self.context.ledger,
+                    &self.buckets,
+                    (Kind::Tail, tail.last),
+                    None,
+                )
+                .await?;
             }
         }
-        let is_missing = self.tail.is_none() && self.archived >= first && !self.is_covered(first).await?;
+        let is_missing =
+            self.tail.is_none() && self.archived >= first && !self.is_covered(first).await?;
         let description = format!("blocks {first} to {}", self.archived);
-        let gap = is_missing.then_some(Gap { first_block: Some(first), description });
+        let gap = is_missing.then_some(Gap {
+            first_block: Some(first),
+            description,
+        });
         self.context.status.set_gap(ArchivePart::Tail, gap);
         self.check_tail_at = Instant::now() + self.buckets.interval(CHECK_TAIL);
         Ok(())
@@ -38,7 +53,13 @@ impl Archiver {
     async fn is_covered(&self, first: Sequence) -> Result<bool, ArchiveError> {
         for (kind, from) in [(Kind::Tail, self.archived), (Kind::Segment, first)] {
             let covers = |name: &ArchiveName| name.first <= first && !self.invalid.has(name);
-            if self.buckets.between(kind, from, Sequence(u64::MAX))?.find(covers).await?.is_some() {
+            if self
+                .buckets
+                .between(kind, from, Sequence(u64::MAX))?
+                .find(covers)
+                .await?
+                .is_some()
+            {
                 return Ok(true);
             }
         }

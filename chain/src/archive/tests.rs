@@ -13,7 +13,9 @@ use crate::node::parts::Parts;
 use crate::tests::{Chain, wait_until};
 
 fn archived_chain() -> Chain {
-    Chain::with(4, |file| file.archive = ArchiveEntry::Store(ArchiveRuleEntry::default()))
+    Chain::with(4, |file| {
+        file.archive = ArchiveEntry::Store(ArchiveRuleEntry::default())
+    })
 }
 
 /// Signs a batch of the last validator again with a chosen nonce, which gives a different valid signature
@@ -21,26 +23,36 @@ fn archived_chain() -> Chain {
 fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
     let file = std::fs::read_to_string(&chain.configs[3].raw.key).unwrap();
     let seed: Hex = file.lines().last().unwrap().parse().unwrap();
-    let secret =
-        Scalar::from_bytes_mod_order(clamp_integer(Sha512::digest(seed.0)[..32].try_into().unwrap()));
+    let secret = Scalar::from_bytes_mod_order(clamp_integer(
+        Sha512::digest(seed.0)[..32].try_into().unwrap(),
+    ));
     let point = EdwardsPoint::mul_base(&nonce.into()).compress().0;
     let signed = Batch::signing_bytes(&chain.genesis.id(), &batch.digest());
     let hash = Sha512::digest([&point[..], &batch.origin, &signed].concat());
     let proof = Scalar::from(nonce) + Scalar::from_bytes_mod_order_wide(&hash.into()) * secret;
-    Batch { signature: [point, proof.to_bytes()].concat().try_into().unwrap(), ..batch.clone() }
+    Batch {
+        signature: [point, proof.to_bytes()].concat().try_into().unwrap(),
+        ..batch.clone()
+    }
 }
 
 /// Returns the segment of blocks 1 to `last`, as this validator derives it.
 fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
-    let mut draft =
-        Draft::open(directory.path(), (&parts.ledger.chain, chain.genesis.time), &parts.ledger.blocks)
-            .unwrap();
+    let mut draft = Draft::open(
+        directory.path(),
+        (&parts.ledger.chain, chain.genesis.time),
+        &parts.ledger.blocks,
+    )
+    .unwrap();
     draft
         .extend(
             &parts.ledger.blocks,
             last,
-            (&ArchiveRule::default(), parts.ledger.config.checkpoint_interval),
+            (
+                &ArchiveRule::default(),
+                parts.ledger.config.checkpoint_interval,
+            ),
         )
         .unwrap();
     std::fs::read(draft.cut(last, None).unwrap().0).unwrap()
@@ -52,8 +64,14 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
     let (key, heard, own) = (key_of(&chain, 3), queues().0, chain.parts_of(3));
     let stored = |parts: &Parts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
-    let origin =
-        Peers::bind(chain.configs[3].raw.listen, key.clone(), own.network(), heard, Arc::default()).unwrap();
+    let origin = Peers::bind(
+        chain.configs[3].raw.listen,
+        key.clone(),
+        own.network(),
+        heard,
+        Arc::default(),
+    )
+    .unwrap();
     let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
     // Each validator runs alone while it receives its copy, so it cannot get another validator's copy.
@@ -62,7 +80,10 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         let (parts, to) = (chain.start_open(i).await, key_of(&chain, i).public());
         origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
         own.batches.store(batch.digest(), copy.clone(), drop);
-        wait_until("the origin has it", || stored(&own, batch.digest()).as_ref() == Some(copy)).await;
+        wait_until("the origin has it", || {
+            stored(&own, batch.digest()).as_ref() == Some(copy)
+        })
+        .await;
         wait_until("it has its copy", || {
             origin.send_batch(To::One(to), batch.digest());
             parts.batches.has(&batch.digest())
@@ -71,14 +92,30 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         drop(parts);
         chain.stop(i).await;
     }
-    let all = [chain.start_open(0).await, chain.start_open(1).await, chain.start_open(2).await];
-    assert_eq!(all.each_ref().map(|parts| stored(parts, batch.digest()).unwrap()), copies);
+    let all = [
+        chain.start_open(0).await,
+        chain.start_open(1).await,
+        chain.start_open(2).await,
+    ];
+    assert_eq!(
+        all.each_ref()
+            .map(|parts| stored(parts, batch.digest()).unwrap()),
+        copies
+    );
     // The batch has used nonce 0.
     chain.put(0, 1..2).await;
     let last = all[0].ledger.heights().stable;
-    wait_until("all have the blocks", || all.iter().all(|parts| parts.ledger.heights().stable >= last)).await;
+    wait_until("all have the blocks", || {
+        all.iter()
+            .all(|parts| parts.ledger.heights().stable >= last)
+    })
+    .await;
     let segments = all.map(|parts| segment(&chain, &parts, Sequence(last)));
-    assert!(segments[0].windows(batch.payload.len()).any(|bytes| bytes == batch.payload));
+    assert!(
+        segments[0]
+            .windows(batch.payload.len())
+            .any(|bytes| bytes == batch.payload)
+    );
     assert!(segments.iter().all(|segment| *segment == segments[0]));
     for i in 0..3 {
         chain.stop(i).await;
@@ -91,8 +128,16 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
     let parts = chain.start_open(3).await;
     parts.ledger.state_mut().corrupt();
     (0..3).for_each(|i| chain.start(i));
-    chain.wait(3, "it takes part", |s| s.state == "active" && s.connected == 4).await;
-    assert_eq!(parts.archive_context().turn(Sequence(1)), None, "the archive has not been compared yet");
+    chain
+        .wait(3, "it takes part", |s| {
+            s.state == "active" && s.connected == 4
+        })
+        .await;
+    assert_eq!(
+        parts.archive_context().turn(Sequence(1)),
+        None,
+        "the archive has not been compared yet"
+    );
     parts.archive.record_comparison(None);
     assert!(parts.archive_context().turn(Sequence(1)).is_some());
     chain.put(0, 0..1).await;
@@ -107,9 +152,17 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
         client.transaction(anybody).await.unwrap_err(),
         client.validators().await.unwrap_err(),
     ] {
-        assert!(refused.to_string().contains("has diverged from the other validators"), "{refused}");
+        assert!(
+            refused
+                .to_string()
+                .contains("has diverged from the other validators"),
+            "{refused}"
+        );
     }
-    assert_eq!(client.submit(vec![chain.record(1)]).await.unwrap()[0].code, Some(RefusalCode::Unavailable));
+    assert_eq!(
+        client.submit(vec![chain.record(1)]).await.unwrap()[0].code,
+        Some(RefusalCode::Unavailable)
+    );
     chain.put(0, 1..2).await;
     for i in 0..4 {
         chain.stop(i).await;

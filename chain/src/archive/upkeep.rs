@@ -58,21 +58,44 @@ pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
 
 fn gap_of(missing: &[Missing]) -> Option<Gap> {
     let first_block = missing.iter().map(Missing::first_block).min()?;
-    let named: Vec<String> = missing.iter().take(MAX_NAMED_GAPS).map(ToString::to_string).collect();
+    let named: Vec<String> = missing
+        .iter()
+        .take(MAX_NAMED_GAPS)
+        .map(ToString::to_string)
+        .collect();
     let more = missing.len().saturating_sub(MAX_NAMED_GAPS);
-    let more = if more > 0 { format!(" and {more} more files") } else { String::new() };
-    Some(Gap { first_block: Some(first_block), description: format!("{}{more}", named.join(", ")) })
+    let more = if more > 0 {
+        format!(" and {more} more files")
+    } else {
+        String::new()
+    };
+    Some(Gap {
+        first_block: Some(first_block),
+        description: format!("{}{more}", named.join(", ")),
+    })
 }
 
 impl Upkeep<'_> {
     async fn tick(&mut self) -> Result<(), ArchiveError> {
-        let Sealed { context, buckets, catalog, .. } = self.sealed;
+        let Sealed {
+            context,
+            buckets,
+            catalog,
+            ..
+        } = self.sealed;
         // A validator that is still joining the open segment does not know where the sealed part ends.
-        let Some(end) = context.status.segment().map(|open| Sequence(open.first.0.saturating_sub(1))) else {
+        let Some(end) = context
+            .status
+            .segment()
+            .map(|open| Sequence(open.first.0.saturating_sub(1)))
+        else {
             return Ok(());
         };
         let protection = buckets.protection().await?;
-        let is_restored = !context.status.archive_view().is_scanned_at(protection.map_version);
+        let is_restored = !context
+            .status
+            .archive_view()
+            .is_scanned_at(protection.map_version);
         // Joining at a later segment skips segments that are not in the catalog yet.
         let mut unscanned = std::iter::successors(Some(self.scanned_to.next()), |next| {
             catalog.covering(*next).map(|segment| segment.last.next())
@@ -88,11 +111,15 @@ impl Upkeep<'_> {
         }
         let now = wmall_runtime::clock::now_ms();
         let weak = weakness(&protection, self.oldest_written_ms.unwrap_or(now), now);
-        context.status.set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
+        context
+            .status
+            .set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
         if weak.is_none() && context.ledger.fork().is_none() {
             let pruned = self.sealed.prune(&protection).await;
-            self.prune_error =
-                pruned.as_ref().err().map(|error| format!("cannot verify a segment before pruning: {error}"));
+            self.prune_error = pruned
+                .as_ref()
+                .err()
+                .map(|error| format!("cannot verify a segment before pruning: {error}"));
             if pruned.is_ok_and(|is_present| !is_present) {
                 self.next_scan = self.next_scan.min(Instant::now() + self.backoff);
             }
@@ -103,7 +130,10 @@ impl Upkeep<'_> {
     /// Scans, publishes the result, and schedules the next scan.
     async fn scan(&mut self, end: Sequence) -> Result<Vec<Missing>, ArchiveError> {
         let scanned = self.sealed.scan(end, &mut self.invalid).await?;
-        self.sealed.context.status.set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
+        self.sealed
+            .context
+            .status
+            .set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
         (self.oldest_written_ms, self.scanned_to) = (scanned.oldest_written_ms, end);
         if scanned.missing.is_empty() {
             (self.next_scan, self.backoff) = (Instant::now() + SCAN_INTERVAL, TICK);
@@ -116,7 +146,9 @@ impl Upkeep<'_> {
 
     /// Repairs what it can when this validator's turn has come, then scans again.
     async fn repair(&mut self, end: Sequence, missing: &[Missing]) -> Result<(), ArchiveError> {
-        let Some(delay) = missing.first().and_then(|first| self.sealed.context.turn(first.first_block()))
+        let Some(delay) = missing
+            .first()
+            .and_then(|first| self.sealed.context.turn(first.first_block()))
         else {
             return Ok(());
         };

@@ -52,7 +52,13 @@ impl Engine {
 
     /// Withholds votes until the state has reached the newest of these certificates.
     pub(super) fn adopt_at_start(&mut self, newer: &[CertifiedCheckpoint]) {
-        let Some(height) = newer.iter().map(|certified| certified.checkpoint.sequence).max() else { return };
+        let Some(height) = newer
+            .iter()
+            .map(|certified| certified.checkpoint.sequence)
+            .max()
+        else {
+            return;
+        };
         tracing::info!(%height, "the archive has a newer certified checkpoint; catching up before voting");
         self.parts.status.set_adopting(Some(height));
         // A restored log may hold a nonce that has already been used to rejoin, so it gets a new one.
@@ -70,7 +76,9 @@ impl Engine {
 
     fn is_log_stale(&self, newer: &[CertifiedCheckpoint]) -> bool {
         let (durable, key) = (self.parts.votes.durable(), self.parts.key.public());
-        newer.iter().any(|certified| proves_log_stale(durable, &key, certified))
+        newer
+            .iter()
+            .any(|certified| proves_log_stale(durable, &key, certified))
     }
 
     fn forget_votes(&mut self) {
@@ -78,14 +86,19 @@ impl Engine {
             "the archive has a checkpoint that this validator signed after its vote log ends; the log is treated \
              as lost, and the validator does not vote until it has rejoined"
         );
-        self.step(Input::VotesLost(Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()))));
+        self.step(Input::VotesLost(Nonce(u64::from_le_bytes(
+            wmall_runtime::random::bytes(),
+        ))));
         self.append();
     }
 
     /// Allows votes again once the archive's checkpoint is reached.
     pub(super) fn end_adoption(&self) {
         let status = &self.parts.status;
-        if status.adopting().is_some_and(|height| height <= self.replica.executed().0) {
+        if status
+            .adopting()
+            .is_some_and(|height| height <= self.replica.executed().0)
+        {
             status.set_adopting(None);
         }
     }
@@ -125,8 +138,16 @@ impl Engine {
     ///
     /// A new validator starts from the newest snapshot, since the validators of the genesis may have left.
     pub(super) fn spawn_archive_follower(&mut self) {
-        let EngineParts { syncer, archive, own, recovery, .. } = &self.parts;
-        let Some(recovery) = recovery.clone() else { return };
+        let EngineParts {
+            syncer,
+            archive,
+            own,
+            recovery,
+            ..
+        } = &self.parts;
+        let Some(recovery) = recovery.clone() else {
+            return;
+        };
         let (syncer, archive, own) = (syncer.clone(), archive.clone(), own.clone());
         self.tasks.spawn(async move {
             let (ledger, status) = (&syncer.ledger, &syncer.consensus);
@@ -139,19 +160,26 @@ impl Engine {
                         Ok(true) => drop(own.send(LocalEvent::Restored)),
                         // A new chain has no snapshot yet.
                         Ok(false) => {}
-                        Err(error) => tracing::debug!(%error, "failed to look for a snapshot in the archive"),
+                        Err(error) => {
+                            tracing::debug!(%error, "failed to look for a snapshot in the archive")
+                        }
                     }
                 }
                 let stable = heights.borrow().stable;
                 if is_due {
                     match recovery.newest_checkpoint(ledger).await {
-                        Ok(Some(certificate)) => drop(own.send(LocalEvent::Found(Box::new(certificate)))),
+                        Ok(Some(certificate)) => {
+                            drop(own.send(LocalEvent::Found(Box::new(certificate))))
+                        }
                         Ok(None) => {}
-                        Err(error) => tracing::debug!(%error, "failed to look for blocks in the archive"),
+                        Err(error) => {
+                            tracing::debug!(%error, "failed to look for blocks in the archive")
+                        }
                     }
                 }
                 // One search covers one epoch, so adoption continues as soon as a checkpoint is reached.
-                let reached = heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
+                let reached =
+                    heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
                 let _ = tokio::time::timeout(ARCHIVE_POLL_INTERVAL, reached).await;
                 let is_behind = archive.is_archive_ahead_of(heights.borrow().stable);
                 is_due = is_new() || is_behind || status.is_isolated();
@@ -164,12 +192,17 @@ impl Engine {
 /// transfer or the loss of the vote log. Every skipped epoch is recorded, which voids this validator's
 /// earlier votes.
 pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunError> {
-    let Some(stable) = state.stable().filter(|s| s.checkpoint.sequence > votes.durable().low()) else {
+    let Some(stable) = state
+        .stable()
+        .filter(|s| s.checkpoint.sequence > votes.durable().low())
+    else {
         return Ok(());
     };
     let (mut records, mut last) = (Vec::new(), votes.durable().set.epoch());
     for end in state.ends()? {
-        let Some((base, keys)) = end.checkpoint.next else { continue };
+        let Some((base, keys)) = end.checkpoint.next else {
+            continue;
+        };
         let next = end.checkpoint.epoch.0 + 1;
         if next != last.0 + 1 || next > stable.checkpoint.epoch.0 {
             continue;
@@ -177,7 +210,12 @@ pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunE
         let set = ValidatorSet::new(Epoch(next), keys).map_err(wmall_ledger::BadGenesis::from);
         let set = set.map_err(wmall_chain_api::GenesisError::from)?;
         last = Epoch(next);
-        records.push(Record::Epoch { set, base, ended: Some(end.certificate), rejoins: false });
+        records.push(Record::Epoch {
+            set,
+            base,
+            ended: Some(end.certificate),
+            rejoins: false,
+        });
     }
     if last != stable.checkpoint.epoch {
         let why = "the state lacks the last checkpoint of an epoch; run `wmall validator init --rejoin` to \

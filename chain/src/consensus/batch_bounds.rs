@@ -34,7 +34,12 @@ impl BatchBounds {
     /// Creates the limits for an epoch that started after block `unseen`, or for the first epoch if it is
     /// `None`.
     fn behind(present: usize, window: u64, unseen: Option<Sequence>) -> Self {
-        Self { present, former: Vec::new(), unseen, window }
+        Self {
+            present,
+            former: Vec::new(),
+            unseen,
+            window,
+        }
     }
 
     /// Records that the maximum number of batches is `max` from block `since` on.
@@ -53,7 +58,10 @@ impl BatchBounds {
 
     /// Returns the limits that still apply with a grace period of `windows` windows, oldest first.
     fn all(&self, windows: u64, stable: Sequence) -> impl Iterator<Item = usize> {
-        let former = self.former.iter().filter(move |(since, _)| self.counts(*since, windows, stable));
+        let former = self
+            .former
+            .iter()
+            .filter(move |(since, _)| self.counts(*since, windows, stable));
         former.map(|(_, max)| *max).chain([self.present])
     }
 
@@ -76,7 +84,10 @@ impl BatchBounds {
     /// Returns the maximum size in bytes of this validator's batches, chosen so that slightly lagging
     /// validators accept them too.
     pub(super) fn own_batch_bytes(&self, stable: Sequence) -> usize {
-        if self.unseen.is_some_and(|since| self.counts(since, 2, stable)) {
+        if self
+            .unseen
+            .is_some_and(|since| self.counts(since, 2, stable))
+        {
             return MAX_TRANSACTION;
         }
         MAX_BLOCK_BYTES / self.all(2, stable).fold(1, usize::max)
@@ -91,8 +102,8 @@ mod tests {
     /// block.
     fn at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
-        let [accepted, made] =
-            [bounds.accepted_bytes(at), bounds.own_batch_bytes(at)].map(|bytes| MAX_BLOCK_BYTES / bytes);
+        let [accepted, made] = [bounds.accepted_bytes(at), bounds.own_batch_bytes(at)]
+            .map(|bytes| MAX_BLOCK_BYTES / bytes);
         [bounds.accepted(at), accepted, bounds.proposed(at), made]
     }
 

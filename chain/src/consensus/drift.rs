@@ -29,13 +29,18 @@ impl Drift {
         if self.samples.len() == SAMPLES {
             self.samples.pop_front();
         }
-        self.samples.push_back(now.0.cast_signed().saturating_sub_unsigned(proposed.0));
+        self.samples
+            .push_back(now.0.cast_signed().saturating_sub_unsigned(proposed.0));
     }
 
     /// Returns how many milliseconds the local clock is ahead of the primary's. Negative if it is behind.
     pub(super) fn ahead_ms(&self) -> i64 {
         let least = self.samples.iter().copied().min().unwrap_or(0);
-        if self.samples.len() < MIN_SAMPLES { least.min(0) } else { least }
+        if self.samples.len() < MIN_SAMPLES {
+            least.min(0)
+        } else {
+            least
+        }
     }
 }
 

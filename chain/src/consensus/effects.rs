@@ -6,7 +6,9 @@ use std::time::Instant;
 use tracing::Instrument;
 use wmall_chain_runtime::{Modules, duties, gov};
 use wmall_ledger::{Body, REMEMBERED, Reader, Unsigned, estimate};
-use wmall_rbft::{Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, Time, To};
+use wmall_rbft::{
+    Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, Time, To,
+};
 
 use super::adoption::adopt;
 use super::batch_bounds::BatchBounds;
@@ -36,7 +38,9 @@ impl Engine {
             Output::Busy(digest) => {
                 self.gather_from = Instant::now() + BUSY_BACKOFF;
                 self.under_way.remove(&digest);
-                self.parts.mempool.put_back(self.submitted.remove(&digest).into_iter().flatten());
+                self.parts
+                    .mempool
+                    .put_back(self.submitted.remove(&digest).into_iter().flatten());
                 self.parts.mempool.wake();
             }
             Output::DropBatch(digest) => {
@@ -53,7 +57,11 @@ impl Engine {
                 self.evidence.push(*evidence);
                 self.submit_evidence()?;
             }
-            Output::Diverged { sequence, ours, theirs } => {
+            Output::Diverged {
+                sequence,
+                ours,
+                theirs,
+            } => {
                 tracing::error!(
                     name: "a_quorum_has_another_state_this_validator_votes_no_more",
                     %sequence, %ours, %theirs,
@@ -81,9 +89,11 @@ impl Engine {
         let outgoing = Outgoing::from(message);
         self.parts.peers.send(to, &outgoing);
         #[cfg(feature = "testing")]
-        if let Some(second) =
-            super::equivocation::conflicting(message, &self.parts.ledger.chain, &self.parts.key.signer())
-        {
+        if let Some(second) = super::equivocation::conflicting(
+            message,
+            &self.parts.ledger.chain,
+            &self.parts.key.signer(),
+        ) {
             self.parts.peers.send(to, &Outgoing::from(&second));
         }
         // Followers learn the height of the chain from checkpoint messages.
@@ -115,7 +125,10 @@ impl Engine {
 
     fn execute(&mut self, committed: Committed) {
         let proposal = &committed.proposal;
-        let own = proposal.batches.iter().filter_map(|batch| self.under_way.get(batch).copied());
+        let own = proposal
+            .batches
+            .iter()
+            .filter_map(|batch| self.under_way.get(batch).copied());
         self.parts.metrics.commit(proposal.sequence, own);
         self.parts.executor.execute(committed);
     }
@@ -129,21 +142,39 @@ impl Engine {
             return;
         }
         self.syncing = Some(wanted);
-        let least = if self.is_left_alone { Distance::Any } else { least };
+        let least = if self.is_left_alone {
+            Distance::Any
+        } else {
+            least
+        };
         tracing::info!(checkpoint = %wanted, "fetching blocks");
-        let EngineParts { syncer, own, recovery, .. } = &self.parts;
+        let EngineParts {
+            syncer,
+            own,
+            recovery,
+            ..
+        } = &self.parts;
         let (syncer, own, recovery) = (syncer.clone(), own.clone(), recovery.clone());
         let fetching = async move {
-            let outcome = syncer.catch_up(&certificate, recovery.as_deref(), least).await;
+            let outcome = syncer
+                .catch_up(&certificate, recovery.as_deref(), least)
+                .await;
             let _ = own.send(LocalEvent::Synced(Box::new(certificate), outcome));
         };
-        self.tasks.spawn(fetching.instrument(wmall_traces::task("recovery", None, None)));
+        self.tasks
+            .spawn(fetching.instrument(wmall_traces::task("recovery", None, None)));
     }
 
     /// Restarts consensus from a fetched state, if that is ahead of it. The state may be of a later epoch,
     /// whose validators this replica does not know yet.
     pub(super) fn restart_from_fetched_state(&mut self) -> Result<(), RunError> {
-        let EngineParts { ledger, peers, key, votes, .. } = &mut self.parts;
+        let EngineParts {
+            ledger,
+            peers,
+            key,
+            votes,
+            ..
+        } = &mut self.parts;
         if ledger.restored() <= self.replica.executed() || !ledger.state().is_certified() {
             return Ok(());
         }
@@ -154,7 +185,11 @@ impl Engine {
         };
         let durable = votes.durable().clone();
         peers.rules().set_sets(durable.sets.clone());
-        self.bounds = BatchBounds::new(parameters.max_batches as usize, ledger.config.window(), &durable);
+        self.bounds = BatchBounds::new(
+            parameters.max_batches as usize,
+            ledger.config.window(),
+            &durable,
+        );
         let signer = (key.public(), Box::new(key.signer()) as Box<_>);
         self.replica = Rbft::new(ledger.chain, parameters.config(), signer, durable)?;
         tracing::info!(
@@ -170,7 +205,9 @@ impl Engine {
         self.fetched.clear();
         // The new replica does not know the batches that are still being written, so requeue their
         // transactions.
-        self.parts.mempool.put_back(std::mem::take(&mut self.submitted).into_values().flatten());
+        self.parts
+            .mempool
+            .put_back(std::mem::take(&mut self.submitted).into_values().flatten());
         self.forget_nonces();
         self.allow_batches()?;
         self.start()?;
@@ -181,7 +218,13 @@ impl Engine {
 
     /// Signs a system transaction and adds it to the mempool, unless a simulation shows that it would fail.
     fn submit_duty(&self, body: Body) -> Result<(), RunError> {
-        let EngineParts { ledger, clock, mempool, key, .. } = &self.parts;
+        let EngineParts {
+            ledger,
+            clock,
+            mempool,
+            key,
+            ..
+        } = &self.parts;
         let lane = (key.account(), DUTY_LANE);
         let next = ledger.next_nonce(&lane)?;
         // Use the later time: the chain's time lags while it is idle, and is ahead after clocks were set
@@ -189,7 +232,10 @@ impl Engine {
         let now = clock.now().max(ledger.state().head().time.plus(1));
         let until = now.0 + DUTY_VALIDITY_MS;
         let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, body);
-        let transaction = key.sign(Unsigned { lane: DUTY_LANE, ..unsigned });
+        let transaction = key.sign(Unsigned {
+            lane: DUTY_LANE,
+            ..unsigned
+        });
         let expected = {
             let state = ledger.state();
             let place = (state.head().sequence.next(), now);
@@ -217,27 +263,48 @@ impl Engine {
         }
         drop(state);
         self.evidence = open;
-        self.evidence.iter().try_for_each(|e| self.submit_duty(duties::Act::Evidence(e.encode()).body()))
+        self.evidence
+            .iter()
+            .try_for_each(|e| self.submit_duty(duties::Act::Evidence(e.encode()).body()))
     }
 
     /// Answers the open roll call, and again after a pause while the chain has not recorded the answer.
     pub(super) fn answer_roll_call(&mut self, now: Time) -> Result<(), RunError> {
         self.roll_call_at = now.plus(ROLL_CALL_POLL_MS);
-        let EngineParts { ledger, status, key, peers, .. } = &self.parts;
+        let EngineParts {
+            ledger,
+            status,
+            key,
+            peers,
+            ..
+        } = &self.parts;
         let open = gov::unanswered(Reader(&*ledger.state()), &key.public())?;
-        let Some((roll_call, mut connected)) = open.filter(|_| status.has_seat() && self.syncing.is_none())
+        let Some((roll_call, mut connected)) =
+            open.filter(|_| status.has_seat() && self.syncing.is_none())
         else {
             return Ok(());
         };
         let links = [peers.connected(), peers.connected_followers()].concat();
         connected.retain(|key| links.contains(key));
         self.roll_call_at = now.plus(ROLL_CALL_RETRY_MS);
-        self.submit_duty(gov::Act::Answer { roll_call, connected }.body())
+        self.submit_duty(
+            gov::Act::Answer {
+                roll_call,
+                connected,
+            }
+            .body(),
+        )
     }
 
     /// Publishes this validator's advertised address on the chain if the state has a different one.
     pub(super) fn publish_address(&self) -> Result<(), RunError> {
-        let EngineParts { ledger, status, key, advertise, .. } = &self.parts;
+        let EngineParts {
+            ledger,
+            status,
+            key,
+            advertise,
+            ..
+        } = &self.parts;
         let known = Reader(&*ledger.state()).address(&key.public())?;
         match advertise {
             Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
@@ -268,7 +335,9 @@ impl Engine {
         let doing = match replica.doing() {
             _ if self.parts.ledger.fork().is_some() => "forked",
             _ if self.is_starting => "negotiating",
-            "active" | "changing" | "locating" if self.parts.status.adopting().is_some() => "updating",
+            "active" | "changing" | "locating" if self.parts.status.adopting().is_some() => {
+                "updating"
+            }
             "active" if replica.is_waiting_for_the_archive() => "waiting",
             doing => doing,
         };

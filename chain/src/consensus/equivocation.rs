@@ -12,9 +12,17 @@ pub fn begin_equivocating() {
 }
 
 /// Returns the vote to send after `message`, if any.
-pub(super) fn conflicting(message: &Message, chain: &ChainId, signer: &dyn Signer) -> Option<Message> {
-    let Message::Commit(signed) = message else { return None };
-    let vote =
-        EQUIVOCATES.load(Ordering::Relaxed).then_some(Vote { digest: Digest([0xee; 32]), ..signed.vote })?;
+pub(super) fn conflicting(
+    message: &Message,
+    chain: &ChainId,
+    signer: &dyn Signer,
+) -> Option<Message> {
+    let Message::Commit(signed) = message else {
+        return None;
+    };
+    let vote = EQUIVOCATES.load(Ordering::Relaxed).then_some(Vote {
+        digest: Digest([0xee; 32]),
+        ..signed.vote
+    })?;
     Some(Message::Commit(vote.sign(chain, signed.seat, signer)))
 }

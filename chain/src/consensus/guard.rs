@@ -17,19 +17,44 @@ pub(crate) enum Foreign {
 }
 
 /// Searches a verified message for a vote or view change by this validator that its vote log lacks.
-pub(crate) fn find_unlogged_vote(durable: &Durable, key: &PublicKey, message: &Message) -> Option<Foreign> {
+pub(crate) fn find_unlogged_vote(
+    durable: &Durable,
+    key: &PublicKey,
+    message: &Message,
+) -> Option<Foreign> {
     // Skip a validator that lost its vote log: it does not vote until it rejoins, which voids its old votes.
-    let own = durable.set.seat_of(key).filter(|_| durable.amnesia.is_none())?;
+    let own = durable
+        .set
+        .seat_of(key)
+        .filter(|_| durable.amnesia.is_none())?;
     let guard = Guard { durable, own };
     let vote = match message {
         Message::Pqc(entries) => entries.iter().find_map(|entry| {
-            let certified = entry.committed.as_ref().and_then(|certificate| guard.certificate(certificate));
-            certified.or_else(|| entry.proposed.iter().chain(&entry.votes).find_map(|vote| guard.vote(vote)))
+            let certified = entry
+                .committed
+                .as_ref()
+                .and_then(|certificate| guard.certificate(certificate));
+            certified.or_else(|| {
+                entry
+                    .proposed
+                    .iter()
+                    .chain(&entry.votes)
+                    .find_map(|vote| guard.vote(vote))
+            })
         }),
-        Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => guard.vote(vote),
+        Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => {
+            guard.vote(vote)
+        }
         Message::ViewChange(change) => return guard.view_change(change),
-        Message::NewView(new_view) | Message::Negotiated { new_view: Some(new_view), .. } => {
-            return new_view.changes.iter().find_map(|change| guard.view_change(change));
+        Message::NewView(new_view)
+        | Message::Negotiated {
+            new_view: Some(new_view),
+            ..
+        } => {
+            return new_view
+                .changes
+                .iter()
+                .find_map(|change| guard.view_change(change));
         }
         _ => None,
     };
@@ -40,11 +65,21 @@ pub(crate) fn find_unlogged_vote(durable: &Durable, key: &PublicKey, message: &M
 ///
 /// A validator signs a checkpoint only after its log has recorded the checkpoint's block as committed, or the
 /// checkpoint as stable. A signature without either record was made after the log ended.
-pub(crate) fn proves_log_stale(durable: &Durable, key: &PublicKey, certified: &CertifiedCheckpoint) -> bool {
-    let CertifiedCheckpoint { checkpoint, certificate } = certified;
-    let has_signed =
-        certificate.seats().any(|seat| checkpoint.validators.get(usize::from(seat.0)) == Some(key));
-    has_signed && checkpoint.sequence > durable.low() && durable.committed.get(&checkpoint.sequence).is_none()
+pub(crate) fn proves_log_stale(
+    durable: &Durable,
+    key: &PublicKey,
+    certified: &CertifiedCheckpoint,
+) -> bool {
+    let CertifiedCheckpoint {
+        checkpoint,
+        certificate,
+    } = certified;
+    let has_signed = certificate
+        .seats()
+        .any(|seat| checkpoint.validators.get(usize::from(seat.0)) == Some(key));
+    has_signed
+        && checkpoint.sequence > durable.low()
+        && durable.committed.get(&checkpoint.sequence).is_none()
 }
 
 struct Guard<'a> {
@@ -59,7 +94,9 @@ impl Guard<'_> {
             return Some(Foreign::View(change.view));
         }
         let mut prepared = change.prepared.iter();
-        prepared.find_map(|prepared| self.certificate(&prepared.certificate)).map(Foreign::Vote)
+        prepared
+            .find_map(|prepared| self.certificate(&prepared.certificate))
+            .map(Foreign::Vote)
     }
 
     fn certificate(&self, certificate: &Certificate) -> Option<Vote> {
@@ -74,7 +111,12 @@ impl Guard<'_> {
     /// Whether the vote log can account for this vote. The log keeps only the latest vote for each sequence
     /// above the stable checkpoint.
     fn knows(&self, vote: &Vote) -> bool {
-        let Durable { set, accepted, prepared, .. } = self.durable;
+        let Durable {
+            set,
+            accepted,
+            prepared,
+            ..
+        } = self.durable;
         if vote.epoch != set.epoch() || vote.sequence <= self.durable.low() {
             return true;
         }
@@ -105,7 +147,13 @@ mod tests {
         let commit = |who: usize, epoch: u64, sequence: u64| {
             let (epoch, digest) = (Epoch(epoch), Digest([2; 32]));
             let kind = VoteKind::Commit;
-            let vote = Vote { epoch, kind, view: View(0), sequence: Sequence(sequence), digest };
+            let vote = Vote {
+                epoch,
+                kind,
+                view: View(0),
+                sequence: Sequence(sequence),
+                digest,
+            };
             let seat = set.seat_of(&keys[who].public()).unwrap();
             Message::Commit(vote.sign(&chain, seat, &keys[who].signer()))
         };
@@ -118,19 +166,49 @@ mod tests {
             other => other.map(|_| Sequence(0)),
         };
         assert_eq!(found(&durable, &commit(0, 0, 3)), Some(Sequence(3)));
-        assert_eq!(found(&durable, &commit(1, 0, 3)), None, "a vote of another validator");
-        assert_eq!(found(&durable, &commit(0, 1, 3)), None, "a vote of another epoch");
-        assert_eq!(found(&durable, &commit(0, 0, 0)), None, "it is final, and can't be contradicted");
+        assert_eq!(
+            found(&durable, &commit(1, 0, 3)),
+            None,
+            "a vote of another validator"
+        );
+        assert_eq!(
+            found(&durable, &commit(0, 1, 3)),
+            None,
+            "a vote of another epoch"
+        );
+        assert_eq!(
+            found(&durable, &commit(0, 0, 0)),
+            None,
+            "it is final, and can't be contradicted"
+        );
         let change = |who: usize, view: u64| {
             let seat = set.seat_of(&keys[who].public()).unwrap();
             let signature = [0; 64];
             let (epoch, view) = (Epoch(0), View(view));
-            let change = ViewChange { epoch, view, stable: None, prepared: Vec::new(), seat, signature };
+            let change = ViewChange {
+                epoch,
+                view,
+                stable: None,
+                prepared: Vec::new(),
+                seat,
+                signature,
+            };
             find_unlogged_vote(&durable, &keys[0].public(), &Message::ViewChange(change))
         };
-        assert_eq!(change(0, 2), Some(Foreign::View(View(2))), "the log says that it may vote in view 0");
+        assert_eq!(
+            change(0, 2),
+            Some(Foreign::View(View(2))),
+            "the log says that it may vote in view 0"
+        );
         assert_eq!((change(0, 0), change(1, 2)), (None, None));
-        let silent = Durable { amnesia: Some(wmall_rbft::Nonce(1)), ..durable };
-        assert_eq!(found(&silent, &commit(0, 0, 3)), None, "one that has lost its memory knows that");
+        let silent = Durable {
+            amnesia: Some(wmall_rbft::Nonce(1)),
+            ..durable
+        };
+        assert_eq!(
+            found(&silent, &commit(0, 0, 3)),
+            None,
+            "one that has lost its memory knows that"
+        );
     }
 }

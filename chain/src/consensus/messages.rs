@@ -24,9 +24,11 @@ impl Engine {
                 if let Message::PrePrepare { proposal, vote } = verified.message()
                     && self.replica.doing() == "active"
                     && proposal.sequence > self.replica.executed()
-                    && (vote.vote.epoch, vote.vote.view) == (self.replica.epoch(), self.replica.view())
+                    && (vote.vote.epoch, vote.vote.view)
+                        == (self.replica.epoch(), self.replica.view())
                 {
-                    self.drift.hear(Time(proposal.time_ms), self.parts.clock.now());
+                    self.drift
+                        .hear(Time(proposal.time_ms), self.parts.clock.now());
                 }
                 match verified.message() {
                     Message::Commit(vote) => self.parts.metrics.count_commit_vote(vote.seat),
@@ -63,14 +65,16 @@ impl Engine {
     /// peers may lie, so this fails only when more than F keep reporting it.
     fn handle_twin_report(&mut self, peer: PublicKey) -> Result<(), RunError> {
         let now = Instant::now();
-        self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_REPORT_EXPIRY);
+        self.twins
+            .retain(|_, (_, last)| now.duration_since(*last) < TWIN_REPORT_EXPIRY);
         self.twins.entry(peer).or_insert((now, now)).1 = now;
         let lasting = self
             .twins
             .values()
             .filter(|(first, last)| last.duration_since(*first) >= TWIN_REPORT_MIN_DURATION);
         if lasting.count() > self.replica.set().faulty() {
-            let why = "another process with this validator's key is connected to the other validators";
+            let why =
+                "another process with this validator's key is connected to the other validators";
             return Err(RunError::TwoVoices(why.into()));
         }
         Ok(())

@@ -103,8 +103,14 @@ impl EngineMetrics {
 
     /// Records that a block was committed. `handed_over` has the submission times of this validator's batches
     /// in it.
-    pub(crate) fn commit(&mut self, block: Sequence, handed_over: impl IntoIterator<Item = Instant>) {
-        handed_over.into_iter().for_each(|at| self.observe(ORDER, at));
+    pub(crate) fn commit(
+        &mut self,
+        block: Sequence,
+        handed_over: impl IntoIterator<Item = Instant>,
+    ) {
+        handed_over
+            .into_iter()
+            .for_each(|at| self.observe(ORDER, at));
         self.committed.insert(block, Instant::now());
     }
 
@@ -126,7 +132,9 @@ impl EngineMetrics {
     }
 
     fn observe(&self, phase: &str, since: Instant) {
-        self.phases.with_label_values(&[phase]).observe(since.elapsed().as_secs_f64());
+        self.phases
+            .with_label_values(&[phase])
+            .observe(since.elapsed().as_secs_f64());
     }
 }
 
@@ -144,12 +152,19 @@ mod tests {
         metrics.commit(Sequence(3), []);
         (1..=2).for_each(|block| metrics.execute(Sequence(block)));
         metrics.finalize(Sequence(1));
-        let count = |phase| metrics.phases.with_label_values(&[phase]).get_sample_count();
+        let count = |phase| {
+            metrics
+                .phases
+                .with_label_values(&[phase])
+                .get_sample_count()
+        };
         assert_eq!([ORDER, EXECUTE, FINALIZE].map(count), [2, 2, 1]);
         metrics.finalize(Sequence(3));
         assert_eq!((metrics.committed.len(), metrics.executed.len()), (0, 0));
         let turn = Some((3, ViewCause::Late));
-        [turn, turn, None, turn].into_iter().for_each(|turn| metrics.count_view_change(turn));
+        [turn, turn, None, turn]
+            .into_iter()
+            .for_each(|turn| metrics.count_view_change(turn));
         assert_eq!(metrics.views.with_label_values(&["late"]).get(), 1);
     }
 }

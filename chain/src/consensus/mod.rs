@@ -40,8 +40,8 @@ use wmall_chain_api::KeyFile;
 use wmall_ledger::{CertifiedCheckpoint, Transaction};
 use wmall_proto::exact::lower;
 use wmall_rbft::{
-    Certificate, Digest, Epoch, Evidence, Input, KnownBatch, Nonce, Outbox, PublicKey, Rbft, Record,
-    Sequence, Time, Vote,
+    Certificate, Digest, Epoch, Evidence, Input, KnownBatch, Nonce, Outbox, PublicKey, Rbft,
+    Record, Sequence, Time, Vote,
 };
 use wmall_runtime::Shutdown;
 use wmall_traces::Frame;
@@ -174,7 +174,11 @@ impl Engine {
     pub(crate) fn new(parts: EngineParts, replica: Rbft) -> Self {
         let parameters_of = parts.ledger.state().head().epoch;
         let window = parts.ledger.config.window();
-        let bounds = BatchBounds::new(parts.peers.rules().max_batches(), window, parts.votes.durable());
+        let bounds = BatchBounds::new(
+            parts.peers.rules().max_batches(),
+            window,
+            parts.votes.durable(),
+        );
         Self {
             parameters_of,
             bounds,
@@ -208,9 +212,15 @@ impl Engine {
     }
 
     /// Runs until shutdown is requested or a fatal error occurs.
-    pub(crate) async fn run(mut self, mut events: Events, shutdown: Shutdown) -> Result<(), RunError> {
+    pub(crate) async fn run(
+        mut self,
+        mut events: Events,
+        shutdown: Shutdown,
+    ) -> Result<(), RunError> {
         let _frame = Frame::enter("consensus");
-        let Some(newer) = self.await_comparison(&mut events, &shutdown).await? else { return Ok(()) };
+        let Some(newer) = self.await_comparison(&mut events, &shutdown).await? else {
+            return Ok(());
+        };
         if self.parts.ledger.fork().is_none() {
             self.start()?;
             self.adopt_at_start(&newer);
@@ -226,9 +236,15 @@ impl Engine {
             while self.tasks.try_join_next().is_some() {}
             self.flush()?;
             self.show();
-            let (mempool, wait, gather_from) =
-                (self.parts.mempool.clone(), self.until_tick(), self.gather_from);
-            let (has_ready, is_full) = (mempool.has_ready(), self.under_way.len() >= MAX_BATCHES_IN_FLIGHT);
+            let (mempool, wait, gather_from) = (
+                self.parts.mempool.clone(),
+                self.until_tick(),
+                self.gather_from,
+            );
+            let (has_ready, is_full) = (
+                mempool.has_ready(),
+                self.under_way.len() >= MAX_BATCHES_IN_FLIGHT,
+            );
             let gather = async {
                 if is_full {
                     std::future::pending().await
@@ -281,14 +297,17 @@ impl Engine {
         if let Ok(event) = events.heard.followers.try_recv() {
             self.heard(event)?;
         }
-        let may_gather = self.under_way.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
+        let may_gather =
+            self.under_way.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
         if may_gather && Instant::now() >= self.gather_from + BATCH_DELAY {
             self.submit();
         }
         if now >= self.expire_at {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
             // Leave a margin, because a block's time may lag slightly behind the local clock.
-            self.parts.mempool.expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)), now);
+            self.parts
+                .mempool
+                .expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)), now);
             self.submit_evidence()?;
             // Validators may have changed their addresses.
             self.update_links()?;
@@ -313,7 +332,11 @@ impl Engine {
                 continue;
             };
             let done = self.enter(digest, &held, now);
-            batches.push(KnownBatch { digest, origin: held.batch.origin, done });
+            batches.push(KnownBatch {
+                digest,
+                origin: held.batch.origin,
+                done,
+            });
             if !done {
                 log.load(&digest, held);
             }
@@ -321,7 +344,11 @@ impl Engine {
         self.update_links()?;
         self.parts.metrics.seats(self.replica.set().size());
         let secret = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
-        self.step(Input::Start { secret, change, batches });
+        self.step(Input::Start {
+            secret,
+            change,
+            batches,
+        });
         Ok(())
     }
 
@@ -336,7 +363,10 @@ impl Engine {
     fn until_tick(&self) -> Duration {
         const LONGEST: Duration = Duration::from_secs(1);
         let now = self.parts.clock.now();
-        let wait = self.replica.next_deadline().map(|at| Duration::from_millis(at.0.saturating_sub(now.0)));
+        let wait = self
+            .replica
+            .next_deadline()
+            .map(|at| Duration::from_millis(at.0.saturating_sub(now.0)));
         wait.unwrap_or(LONGEST).min(LONGEST)
     }
 
@@ -348,14 +378,18 @@ impl Engine {
             self.drift = Drift::default();
         }
         self.records.extend(self.outbox.take(outputs));
-        self.parts.metrics.count_view_change(self.replica.last_turn());
+        self.parts
+            .metrics
+            .count_view_change(self.replica.last_turn());
     }
 
     /// Appends new records to the vote log, and carries out the outputs that no longer wait for a sync.
     fn flush(&mut self) -> Result<(), RunError> {
         loop {
             self.append();
-            let Some(output) = self.outbox.pop() else { return Ok(()) };
+            let Some(output) = self.outbox.pop() else {
+                return Ok(());
+            };
             self.perform(output)?;
         }
     }
@@ -387,19 +421,29 @@ impl Engine {
                 self.settle()?;
             }
             LocalEvent::VotesSynced(_, _, Err(error)) => {
-                return Err(RunError::Write { log: "votes", why: error.to_string() });
+                return Err(RunError::Write {
+                    log: "votes",
+                    why: error.to_string(),
+                });
             }
             LocalEvent::BatchStored(digest, bytes, Ok(())) => {
                 lower(&mut self.storing, bytes);
                 self.stored(digest);
             }
             LocalEvent::BatchStored(_, _, Err(error)) => {
-                return Err(RunError::Write { log: "batches", why: error.to_string() });
+                return Err(RunError::Write {
+                    log: "batches",
+                    why: error.to_string(),
+                });
             }
             LocalEvent::Executed(block) => self.executed(block?)?,
-            LocalEvent::Archive(ArchiveEvent::Archived(sequence)) => self.step(Input::Archived(sequence)),
+            LocalEvent::Archive(ArchiveEvent::Archived(sequence)) => {
+                self.step(Input::Archived(sequence))
+            }
             LocalEvent::Found(certificate) => {
-                let Vote { epoch, sequence, .. } = certificate.vote;
+                let Vote {
+                    epoch, sequence, ..
+                } = certificate.vote;
                 if epoch == self.replica.epoch() && sequence > self.replica.executed() {
                     self.sync(*certificate, Distance::Any);
                 }
@@ -410,7 +454,12 @@ impl Engine {
             LocalEvent::Restored if self.syncing.is_some() => {}
             LocalEvent::Restored => self.restart_from_fetched_state()?,
             LocalEvent::Relayed(back) => {
-                self.gather_from = Instant::now() + if back.is_empty() { BATCH_DELAY } else { BUSY_BACKOFF };
+                self.gather_from = Instant::now()
+                    + if back.is_empty() {
+                        BATCH_DELAY
+                    } else {
+                        BUSY_BACKOFF
+                    };
                 self.parts.mempool.put_back(back);
             }
         }
@@ -418,7 +467,9 @@ impl Engine {
     }
 
     fn stored(&mut self, digest: Digest) {
-        let Some(held) = self.parts.batches.get(&digest) else { return };
+        let Some(held) = self.parts.batches.get(&digest) else {
+            return;
+        };
         if self.submitted.remove(&digest).is_some() {
             self.parts.mempool.record_stored(&held.transactions);
         }

@@ -41,13 +41,19 @@ impl Pending {
         let mut open = BTreeMap::new();
         for (number, transaction) in transactions.iter().enumerate() {
             let unsigned = &transaction.unsigned;
-            let (lane, nonce, end) =
-                ((unsigned.sender, unsigned.lane), unsigned.nonce, unsigned.valid_until_ms);
+            let (lane, nonce, end) = (
+                (unsigned.sender, unsigned.lane),
+                unsigned.nonce,
+                unsigned.valid_until_ms,
+            );
             let executed = *self.nonces.entry(lane).or_insert_with(|| next(&lane));
             if nonce < executed || end < now.0 {
                 continue;
             }
-            self.lanes.entry(lane).or_default().insert((nonce, (digest, number)));
+            self.lanes
+                .entry(lane)
+                .or_default()
+                .insert((nonce, (digest, number)));
             self.ends.insert((end, (digest, number)));
             open.insert(number, (lane, nonce, end));
         }
@@ -66,13 +72,17 @@ impl Pending {
         if let Some(known) = self.nonces.get_mut(lane) {
             *known = next.max(*known);
         }
-        let Some(entries) = self.lanes.get_mut(lane) else { return Vec::new() };
+        let Some(entries) = self.lanes.get_mut(lane) else {
+            return Vec::new();
+        };
         let later = entries.split_off(&(next, (Digest([0; 32]), 0)));
         let used = std::mem::replace(entries, later);
         if entries.is_empty() {
             self.lanes.remove(lane);
         }
-        used.into_iter().filter_map(|(_, entry)| self.close(entry)).collect()
+        used.into_iter()
+            .filter_map(|(_, entry)| self.close(entry))
+            .collect()
     }
 
     /// Removes the transactions that expired before block time `now`. Returns the batches that this leaves
@@ -80,7 +90,9 @@ impl Pending {
     pub(crate) fn expire(&mut self, now: Time) -> Vec<Digest> {
         let later = self.ends.split_off(&(now.0, (Digest([0; 32]), 0)));
         let over = std::mem::replace(&mut self.ends, later);
-        over.into_iter().filter_map(|(_, entry)| self.close(entry)).collect()
+        over.into_iter()
+            .filter_map(|(_, entry)| self.close(entry))
+            .collect()
     }
 
     /// Removes a transaction that can no longer execute. Returns its batch if it was the last one in that
@@ -104,7 +116,12 @@ impl Pending {
 
     /// Stops tracking a batch.
     pub(crate) fn remove(&mut self, digest: &Digest) {
-        let numbers: Vec<usize> = self.open.get(digest).into_iter().flat_map(|o| o.keys().copied()).collect();
+        let numbers: Vec<usize> = self
+            .open
+            .get(digest)
+            .into_iter()
+            .flat_map(|o| o.keys().copied())
+            .collect();
         for number in numbers {
             self.close((*digest, number));
         }
@@ -122,9 +139,15 @@ mod tests {
 
     fn transaction(sender: u8, nonce: u64, end: u64) -> Transaction {
         let chain = ChainId(Digest([9; 32]));
-        let body = Body { module: 2, payload: Vec::new() };
+        let body = Body {
+            module: 2,
+            payload: Vec::new(),
+        };
         let unsigned = Unsigned::new(&chain, AccountId([sender; 32]), nonce, end, body);
-        Transaction { unsigned, signatures: Vec::new() }
+        Transaction {
+            unsigned,
+            signatures: Vec::new(),
+        }
     }
 
     #[test]
@@ -134,15 +157,38 @@ mod tests {
         let next = |lane: &Lane| if lane.0.0[0] == 1 { 5 } else { 0 };
         let mut pending = Pending::default();
         let now = Time(100);
-        assert!(pending.insert(third, &[transaction(1, 4, 200), transaction(2, 0, 99)], now, next));
-        assert!(!pending.insert(one, &[transaction(1, 5, 200), transaction(2, 0, 150)], now, next));
-        assert!(!pending.insert(other, &[transaction(1, 5, 200), transaction(1, 6, 300)], now, next));
+        assert!(pending.insert(
+            third,
+            &[transaction(1, 4, 200), transaction(2, 0, 99)],
+            now,
+            next
+        ));
+        assert!(!pending.insert(
+            one,
+            &[transaction(1, 5, 200), transaction(2, 0, 150)],
+            now,
+            next
+        ));
+        assert!(!pending.insert(
+            other,
+            &[transaction(1, 5, 200), transaction(1, 6, 300)],
+            now,
+            next
+        ));
         assert!(pending.advance(&lane(1), 6).is_empty());
-        assert!(pending.expire(Time(150)).is_empty(), "it is valid at that time");
+        assert!(
+            pending.expire(Time(150)).is_empty(),
+            "it is valid at that time"
+        );
         assert_eq!(pending.expire(Time(151)), [one]);
         assert_eq!(pending.advance(&lane(1), 7), [other]);
         assert!(pending.open.is_empty() && pending.lanes.is_empty() && pending.ends.is_empty());
-        pending.insert(one, &[transaction(1, 5, 200), transaction(2, 0, 150)], now, next);
+        pending.insert(
+            one,
+            &[transaction(1, 5, 200), transaction(2, 0, 150)],
+            now,
+            next,
+        );
         pending.remove(&one);
         assert!(pending.open.is_empty() && pending.ends.is_empty());
     }

@@ -25,7 +25,11 @@ impl Quotas {
 
     /// Charges bytes sent to a peer against its quota.
     pub(super) fn charge(&mut self, seat: Option<Seat>, bytes: usize, now: Instant) {
-        let rate = if seat.is_some() { VALIDATOR_BYTES_PER_SECOND } else { FOLLOWERS_BYTES_PER_SECOND };
+        let rate = if seat.is_some() {
+            VALIDATOR_BYTES_PER_SECOND
+        } else {
+            FOLLOWERS_BYTES_PER_SECOND
+        };
         let used = self.0.entry(seat).or_insert(now);
         *used = now.max(*used) + Duration::from_secs_f64(bytes as f64 / rate);
     }
@@ -46,7 +50,13 @@ mod tests {
             }
             sent
         };
-        assert_eq!([None, Some(Seat(0)), Some(Seat(1))].map(|seat| mebibytes(seat, 0)), [8, 32, 32]);
-        assert_eq!([0, 500, 60_000].map(|after_ms| mebibytes(Some(Seat(0)), after_ms)), [0, 16, 32]);
+        assert_eq!(
+            [None, Some(Seat(0)), Some(Seat(1))].map(|seat| mebibytes(seat, 0)),
+            [8, 32, 32]
+        );
+        assert_eq!(
+            [0, 500, 60_000].map(|after_ms| mebibytes(Some(Seat(0)), after_ms)),
+            [0, 16, 32]
+        );
     }
 }

@@ -25,7 +25,9 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
                         "a validator cannot accept relayed transactions now"
                     )
                 }
-                Ok(Response::Submitted(again)) if again.len() == transactions.len() => return Some(again),
+                Ok(Response::Submitted(again)) if again.len() == transactions.len() => {
+                    return Some(again);
+                }
                 Ok(_) => tracing::debug!(
                     name: "a_validator_has_not_said_which_transactions_it_takes",
                     "a validator sent an invalid response to relayed transactions"
@@ -41,7 +43,10 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
     };
     match progress::timeout(LIMIT, asked).await {
         Ok(Some(again)) => {
-            let wait = transactions.into_iter().zip(again).filter(|(_, again)| *again);
+            let wait = transactions
+                .into_iter()
+                .zip(again)
+                .filter(|(_, again)| *again);
             wait.map(|(transaction, _)| transaction).collect()
         }
         _ => transactions,

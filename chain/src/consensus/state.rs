@@ -15,7 +15,10 @@ impl Engine {
     /// Passes stable checkpoints to the executor once the vote log has them durably, so that their state may
     /// overwrite the previous one. Without an archive, also reports them to consensus as archived.
     pub(super) fn settle(&mut self) -> Result<(), RunError> {
-        while let Some((_, certificate)) = self.stable.pop_front_if(|(after, _)| *after <= self.durable) {
+        while let Some((_, certificate)) = self
+            .stable
+            .pop_front_if(|(after, _)| *after <= self.durable)
+        {
             let sequence = certificate.vote.sequence;
             self.parts.metrics.finalize(sequence);
             self.parts.executor.make_stable(certificate);
@@ -33,7 +36,10 @@ impl Engine {
         let epoch = self.parts.ledger.state().head().epoch;
         if self.parameters_of != epoch {
             let parameters = Reader(&*self.parts.ledger.state()).parameters()?;
-            self.bounds.change(self.parts.ledger.state().head().sequence, parameters.max_batches as usize);
+            self.bounds.change(
+                self.parts.ledger.state().head().sequence,
+                parameters.max_batches as usize,
+            );
             self.parameters_of = epoch;
             self.allow_batches()?;
         }
@@ -44,9 +50,13 @@ impl Engine {
     pub(super) fn allow_batches(&mut self) -> Result<(), RunError> {
         let (ledger, peers) = (&self.parts.ledger, &self.parts.peers);
         let stable = Sequence(ledger.heights().stable);
-        peers.rules().allow_batches(self.bounds.accepted(stable), self.bounds.accepted_bytes(stable));
+        peers.rules().allow_batches(
+            self.bounds.accepted(stable),
+            self.bounds.accepted_bytes(stable),
+        );
         let archive_bound = Reader(&*ledger.state()).parameters()?.archive_bound;
-        self.replica.set_parameters(self.bounds.proposed(stable), archive_bound);
+        self.replica
+            .set_parameters(self.bounds.proposed(stable), archive_bound);
         Ok(())
     }
 
@@ -68,7 +78,9 @@ impl Engine {
     /// the same key must have requested that.
     fn check_rejoining(&self, change: Option<&SetChange>) -> Result<(), RunError> {
         let own = self.parts.key.public();
-        if change.is_some_and(|change| change.rejoins(&own)) && self.parts.votes.durable().amnesia.is_none() {
+        if change.is_some_and(|change| change.rejoins(&own))
+            && self.parts.votes.durable().amnesia.is_none()
+        {
             let why = "another process with this validator's key has lost its vote log and rejoins the chain";
             return Err(RunError::TwoVoices(why.into()));
         }
@@ -78,7 +90,10 @@ impl Engine {
     pub(super) fn executed(&mut self, block: ExecutedBlock) -> Result<(), RunError> {
         self.apply_epoch_parameters()?;
         if block.is_fetched {
-            let held = block.batches.iter().filter(|batch| self.parts.batches.has(batch));
+            let held = block
+                .batches
+                .iter()
+                .filter(|batch| self.parts.batches.has(batch));
             self.fetched.extend(held);
             self.release(block);
             return Ok(());
@@ -108,7 +123,12 @@ impl Engine {
         }
         let done = self.release(block);
         self.unload_done_batches(&done);
-        self.step(Input::Executed { sequence, state, change, done });
+        self.step(Input::Executed {
+            sequence,
+            state,
+            change,
+            done,
+        });
     }
 
     pub(super) fn synced(
@@ -122,7 +142,10 @@ impl Engine {
         if self.parts.ledger.restored() > certificate.vote.sequence {
             return self.restart_from_fetched_state();
         }
-        if let Some(next) = self.to_sync.take().filter(|next| next.vote.sequence > certificate.vote.sequence)
+        if let Some(next) = self
+            .to_sync
+            .take()
+            .filter(|next| next.vote.sequence > certificate.vote.sequence)
         {
             self.sync(next, Distance::Far);
         }
@@ -152,9 +175,16 @@ impl Engine {
                 open.insert(digest);
             }
         }
-        let done: Vec<Digest> = all.into_iter().filter(|digest| !open.contains(digest)).collect();
+        let done: Vec<Digest> = all
+            .into_iter()
+            .filter(|digest| !open.contains(digest))
+            .collect();
         self.unload_done_batches(&done);
-        self.step(Input::StateSynced { certificate, change, done });
+        self.step(Input::StateSynced {
+            certificate,
+            change,
+            done,
+        });
         self.report_executed_blocks();
         Ok(())
     }

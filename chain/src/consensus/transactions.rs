@@ -18,25 +18,40 @@ impl Engine {
     /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
     /// instead.
     pub(super) fn submit(&mut self) {
-        let has_seat = self.replica.set().seat_of(&self.parts.key.public()).is_some();
+        let has_seat = self
+            .replica
+            .set()
+            .seat_of(&self.parts.key.public())
+            .is_some();
         let (ledger, mempool, key) = (&self.parts.ledger, &self.parts.mempool, &self.parts.key);
         if !mempool.has_disk_space() {
             // Keep the remaining space for votes and for blocks with other validators' batches.
             self.gather_from = Instant::now() + DISK_FULL_BACKOFF;
             return;
         }
-        let max = Reader(&*ledger.state()).parameters().map_or(0, |p| p.max_batch_bytes as usize);
+        let max = Reader(&*ledger.state())
+            .parameters()
+            .map_or(0, |p| p.max_batch_bytes as usize);
         let stable = Sequence(ledger.heights().stable);
         // Peers reject larger batches.
         let max = max.min(self.bounds.own_batch_bytes(stable));
-        let transactions = mempool.take_batch(if has_seat { max } else { max.min(MAX_SUBMITTED) });
+        let transactions = mempool.take_batch(if has_seat {
+            max
+        } else {
+            max.min(MAX_SUBMITTED)
+        });
         if transactions.is_empty() {
             return;
         }
         if !has_seat {
             return self.relay(transactions);
         }
-        let batch = Batch::sign(&ledger.chain, key.public(), join_batch(&transactions), &key.signer());
+        let batch = Batch::sign(
+            &ledger.chain,
+            key.public(),
+            join_batch(&transactions),
+            &key.signer(),
+        );
         let digest = batch.digest();
         self.under_way.insert(digest, Instant::now());
         self.submitted.insert(digest, transactions);
@@ -46,9 +61,18 @@ impl Engine {
     /// Removes the transactions whose nonces a block has used, and requeues those it skipped for a missing
     /// nonce. Returns the batches that have no executable transactions left.
     pub(super) fn release(&mut self, block: ExecutedBlock) -> Vec<Digest> {
-        let ExecutedBlock { time, batches, lanes, skipped, .. } = block;
+        let ExecutedBlock {
+            time,
+            batches,
+            lanes,
+            skipped,
+            ..
+        } = block;
         self.under_way.retain(|batch, _| !batches.contains(batch));
-        let origins = skipped.iter().filter(|passed| !passed.is_early()).map(|passed| &passed.origin);
+        let origins = skipped
+            .iter()
+            .filter(|passed| !passed.is_early())
+            .map(|passed| &passed.origin);
         origins
             .filter_map(|key| self.replica.set().seat_of(key))
             .for_each(|seat| self.parts.metrics.skip(seat));
@@ -56,7 +80,9 @@ impl Engine {
         for (lane, next) in &lanes {
             done.extend(self.pending.advance(lane, *next));
         }
-        self.parts.mempool.apply_block(&self.parts.key.public(), time, &lanes, skipped);
+        self.parts
+            .mempool
+            .apply_block(&self.parts.key.public(), time, &lanes, skipped);
         done
     }
 
@@ -85,15 +111,24 @@ impl Engine {
         }
         let now = self.parts.ledger.state().head().time;
         let batches = &self.parts.batches;
-        let open = batches.open_digests().into_iter().filter_map(|digest| batches.get(&digest));
-        let stored = open.filter(|held| held.batch.origin == own).flat_map(|held| held.transactions.clone());
+        let open = batches
+            .open_digests()
+            .into_iter()
+            .filter_map(|digest| batches.get(&digest));
+        let stored = open
+            .filter(|held| held.batch.origin == own)
+            .flat_map(|held| held.transactions.clone());
         // Include the batches that are still being written.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();
         for transaction in stored.chain(submitted) {
             let unsigned = &transaction.unsigned;
             let lane = (unsigned.sender, unsigned.lane);
             // Read errors are ignored here: an unreadable state stops the executor.
-            let is_used = self.parts.ledger.next_nonce(&lane).is_ok_and(|next| unsigned.nonce < next);
+            let is_used = self
+                .parts
+                .ledger
+                .next_nonce(&lane)
+                .is_ok_and(|next| unsigned.nonce < next);
             if !is_used && unsigned.valid_until_ms >= now.0 {
                 self.parts.mempool.put_back([transaction]);
             }

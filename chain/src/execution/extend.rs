@@ -10,8 +10,8 @@ use std::sync::Arc;
 use wmall_archive::{StoredBatch, StoredBlock};
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
-    Block, Executed, Outcome, Reader, Receipt, State, Transaction, execute_with, has_extra_checkpoint,
-    read_batch,
+    Block, Executed, Outcome, Reader, Receipt, State, Transaction, execute_with,
+    has_extra_checkpoint, read_batch,
 };
 use wmall_rbft::{Digest, Proposal, PublicKey, Sequence, SetChange, Time};
 
@@ -81,16 +81,29 @@ impl Extender {
     fn has_checkpoint(&self, block: &Block) -> Result<bool, RunError> {
         let state = self.ledger.state();
         let (protocol, _) = Reader(&*state).protocol()?;
-        Ok(block.sequence.0.is_multiple_of(self.ledger.config.checkpoint_interval)
-            || has_extra_checkpoint(protocol, block.transactions.len(), block.time.0 - state.head().time.0))
+        Ok(block
+            .sequence
+            .0
+            .is_multiple_of(self.ledger.config.checkpoint_interval)
+            || has_extra_checkpoint(
+                protocol,
+                block.transactions.len(),
+                block.time.0 - state.head().time.0,
+            ))
     }
 
     /// Waits until a block is durable, then makes it visible to clients. Must be called in block order.
     pub(crate) fn conclude(&self, added: AddedBlock) -> Result<ExecutedBlock, RunError> {
-        let AddedBlock { appending, receipts, block } = added;
+        let AddedBlock {
+            appending,
+            receipts,
+            block,
+        } = added;
         self.ledger.blocks.finish(appending)?;
-        self.mempool.record_block(block.sequence, block.time, &receipts);
-        self.ledger.announce(|heights| heights.executed = block.sequence.0);
+        self.mempool
+            .record_block(block.sequence, block.time, &receipts);
+        self.ledger
+            .announce(|heights| heights.executed = block.sequence.0);
         Ok(block)
     }
 
@@ -101,9 +114,16 @@ impl Extender {
         let open = |batch: &StoredBatch| {
             Ok::<Opened, wmall_ledger::Malformed>((batch.origin, read_batch(&batch.payload)?))
         };
-        let opened = block.batches.iter().map(open).collect::<Result<Vec<_>, _>>();
+        let opened = block
+            .batches
+            .iter()
+            .map(open)
+            .collect::<Result<Vec<_>, _>>();
         let opened = opened.map_err(|e| {
-            RunError::Folders(format!("cannot decode a batch of block {}: {e}", block.header.sequence))
+            RunError::Folders(format!(
+                "cannot decode a batch of block {}: {e}",
+                block.header.sequence
+            ))
         })?;
         let wanted = block.header.hash();
         let mut added = self.add_block(&proposal, opened, block.batches, Some(wanted))?;
@@ -124,7 +144,16 @@ impl Extender {
             .into_iter()
             .flat_map(|(origin, transactions)| transactions.into_iter().map(move |t| (origin, t)))
             .unzip();
-        let (block, Executed { header, outcomes, writes, change, wake_at }) = {
+        let (
+            block,
+            Executed {
+                header,
+                outcomes,
+                writes,
+                change,
+                wake_at,
+            },
+        ) = {
             let state = self.ledger.state();
             let head = state.head();
             let block = Block {
@@ -136,7 +165,8 @@ impl Extender {
                 transactions,
             };
             let below: &dyn State = &*state;
-            let executed = execute_with(&Modules, below, &block, &crate::proofs::verify_in_parallel)?;
+            let executed =
+                execute_with(&Modules, below, &block, &crate::proofs::verify_in_parallel)?;
             (block, executed)
         };
         let has_checkpoint = self.has_checkpoint(&block)?;
@@ -149,7 +179,10 @@ impl Extender {
         }
         let (mut lanes, mut skipped, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
         let mut outcomes = outcomes.into_iter();
-        for ((origin, transaction), outcome) in origins.into_iter().zip(block.transactions).zip(&mut outcomes)
+        for ((origin, transaction), outcome) in origins
+            .into_iter()
+            .zip(block.transactions)
+            .zip(&mut outcomes)
         {
             let unsigned = &transaction.unsigned;
             match outcome {
@@ -158,7 +191,12 @@ impl Extender {
                     receipts.push(receipt);
                 }
                 Outcome::Skipped(id, why) => {
-                    let passed = SkippedTransaction { origin, transaction, id, why };
+                    let passed = SkippedTransaction {
+                        origin,
+                        transaction,
+                        id,
+                        why,
+                    };
                     // A nonce gap is not the origin's fault, because the missing transaction may be in another
                     // validator's batch. Neither is a full block.
                     if !passed.is_early() {
@@ -169,18 +207,30 @@ impl Extender {
             }
         }
         // The remaining outcomes are those of scheduled actions.
-        receipts.extend(
-            outcomes.filter_map(
-                |outcome| if let Outcome::Done(receipt) = outcome { Some(receipt) } else { None },
-            ),
-        );
-        let stored = StoredBlock { proposed_ms: proposal.time_ms, header, batches, receipts };
+        receipts.extend(outcomes.filter_map(|outcome| {
+            if let Outcome::Done(receipt) = outcome {
+                Some(receipt)
+            } else {
+                None
+            }
+        }));
+        let stored = StoredBlock {
+            proposed_ms: proposal.time_ms,
+            header,
+            batches,
+            receipts,
+        };
         let appending = self.ledger.blocks.begin(&stored)?;
-        let StoredBlock { header, receipts, .. } = stored;
+        let StoredBlock {
+            header, receipts, ..
+        } = stored;
         let (sequence, time, batches) = (header.sequence, header.time, proposal.batches.clone());
         // The mempool must learn of these transactions before the state shows their nonces as used.
         self.mempool.begin_block(sequence, &receipts);
-        let state = self.ledger.state_mut().add(&header, writes, has_checkpoint)?;
+        let state = self
+            .ledger
+            .state_mut()
+            .add(&header, writes, has_checkpoint)?;
         let is_fetched = false;
         let block = ExecutedBlock {
             sequence,
@@ -194,6 +244,10 @@ impl Extender {
             is_fetched,
             skipped,
         };
-        Ok(AddedBlock { appending, receipts, block })
+        Ok(AddedBlock {
+            appending,
+            receipts,
+            block,
+        })
     }
 }

@@ -34,11 +34,19 @@ enum Task {
     /// Write the state of a checkpoint that has become stable.
     Stable(Certificate),
     /// Execute fetched blocks whose headers are proven to be part of the chain.
-    Replay { blocks: Vec<StoredBlock>, done: oneshot::Sender<Result<(), String>> },
+    Replay {
+        blocks: Vec<StoredBlock>,
+        done: oneshot::Sender<Result<(), String>>,
+    },
     /// Replace the state with that of a snapshot in the data directory.
-    Restore { snapshot: Arc<LocalSnapshot>, done: oneshot::Sender<Result<(), String>> },
+    Restore {
+        snapshot: Arc<LocalSnapshot>,
+        done: oneshot::Sender<Result<(), String>>,
+    },
     /// Take a snapshot of the latest certified state, at an operator's request.
-    Snapshot { done: oneshot::Sender<Result<Sequence, String>> },
+    Snapshot {
+        done: oneshot::Sender<Result<Sequence, String>>,
+    },
 }
 
 /// The handle of the executor thread, which ends when the last handle is dropped.
@@ -54,8 +62,15 @@ impl Executor {
         report: impl Fn(Result<ExecutedBlock, RunError>) + Send + 'static,
     ) -> std::io::Result<Self> {
         let (sender, tasks) = channel();
-        let worker = Worker { batches, extender, report: Box::new(report), unwritten: VecDeque::new() };
-        std::thread::Builder::new().name("executor".into()).spawn(move || worker.run(&tasks))?;
+        let worker = Worker {
+            batches,
+            extender,
+            report: Box::new(report),
+            unwritten: VecDeque::new(),
+        };
+        std::thread::Builder::new()
+            .name("executor".into())
+            .spawn(move || worker.run(&tasks))?;
         Ok(Self(sender))
     }
 
@@ -89,7 +104,9 @@ impl Executor {
         task: impl FnOnce(oneshot::Sender<Result<T, String>>) -> Task,
     ) -> Result<T, String> {
         let (done, outcome) = oneshot::channel();
-        self.0.send(task(done)).map_err(|_| "the executor has stopped")?;
+        self.0
+            .send(task(done))
+            .map_err(|_| "the executor has stopped")?;
         outcome.await.map_err(|_| "the executor has stopped")?
     }
 }
@@ -122,7 +139,10 @@ impl Worker {
     fn next(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
         loop {
             let must_wait = self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS;
-            let is_written = self.unwritten.front_mut().is_some_and(|(first, _)| first.is_written());
+            let is_written = self
+                .unwritten
+                .front_mut()
+                .is_some_and(|(first, _)| first.is_written());
             if !(must_wait || is_written)
                 && let Ok(task) = tasks.try_recv()
             {
@@ -136,9 +156,13 @@ impl Worker {
 
     /// Waits until the oldest unreported block is durable, and reports it. Returns false if there is none.
     fn report_next(&mut self) -> Result<bool, RunError> {
-        let Some((added, committed)) = self.unwritten.pop_front() else { return Ok(false) };
+        let Some((added, committed)) = self.unwritten.pop_front() else {
+            return Ok(false);
+        };
         let block = self.extender.conclude(added)?;
-        committed.into_iter().for_each(|committed| self.extender.recent.record_committed(committed));
+        committed
+            .into_iter()
+            .for_each(|committed| self.extender.recent.record_committed(committed));
         (self.report)(Ok(block));
         Ok(true)
     }
@@ -154,9 +178,12 @@ impl Worker {
                 self.extender.ledger.state_mut().make_stable(&certificate)?;
                 let stable = certificate.vote.sequence.0;
                 self.extender.recent.forget_committed(stable);
-                self.extender.ledger.announce(|heights| heights.stable = heights.stable.max(stable));
+                self.extender
+                    .ledger
+                    .announce(|heights| heights.stable = heights.stable.max(stable));
                 // Validators are most likely to choose the same height at a regular checkpoint.
-                let is_regular = stable.is_multiple_of(self.extender.ledger.config.checkpoint_interval);
+                let is_regular =
+                    stable.is_multiple_of(self.extender.ledger.config.checkpoint_interval);
                 if is_regular && self.extender.ledger.snapshots.is_due(Sequence(stable)) {
                     self.take_snapshot(drop)?;
                 }
@@ -183,8 +210,10 @@ impl Worker {
     }
 
     fn execute(&mut self, committed: Committed) -> Result<(), RunError> {
-        let (sequence, next) =
-            (committed.proposal.sequence, self.extender.ledger.state().head().sequence.next());
+        let (sequence, next) = (
+            committed.proposal.sequence,
+            self.extender.ledger.state().head().sequence.next(),
+        );
         if sequence > next {
             return Err(RunError::Folders(format!(
                 "cannot execute block {sequence}: block {next} is missing"
@@ -197,13 +226,22 @@ impl Worker {
         let (mut opened, mut stored) = (Vec::new(), Vec::new());
         for digest in &committed.proposal.batches {
             // After a restart, an unreadable batch is dropped and fetched from peers again.
-            let unreadable = || RunError::Folders(format!("cannot read a batch of block {sequence}"));
+            let unreadable =
+                || RunError::Folders(format!("cannot read a batch of block {sequence}"));
             let held = self.batches.get(digest).ok_or_else(unreadable)?;
-            let HeldBatch { batch, transactions } = Arc::unwrap_or_clone(held);
+            let HeldBatch {
+                batch,
+                transactions,
+            } = Arc::unwrap_or_clone(held);
             opened.push((batch.origin, transactions));
-            stored.push(StoredBatch { origin: batch.origin, payload: batch.payload });
+            stored.push(StoredBatch {
+                origin: batch.origin,
+                payload: batch.payload,
+            });
         }
-        let added = self.extender.add_block(&committed.proposal, opened, stored, None)?;
+        let added = self
+            .extender
+            .add_block(&committed.proposal, opened, stored, None)?;
         self.unwritten.push_back((added, Some(committed)));
         Ok(())
     }
@@ -213,7 +251,10 @@ impl Worker {
         &self,
         done: impl FnOnce(Result<Sequence, String>) + Send + 'static,
     ) -> Result<(), RunError> {
-        let (ledger, snapshots) = (self.extender.ledger.clone(), self.extender.ledger.snapshots.clone());
+        let (ledger, snapshots) = (
+            self.extender.ledger.clone(),
+            self.extender.ledger.snapshots.clone(),
+        );
         if snapshots.is_taking() {
             done(Err("a snapshot is already in progress".into()));
             return Ok(());
@@ -249,7 +290,9 @@ impl Worker {
             self.unwritten.push_back((added, None));
             FaultPoint::BlockReplayed.reach();
             let must_settle = self.extender.must_flush_state();
-            while (must_settle || self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS) && self.report_next()? {}
+            while (must_settle || self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS)
+                && self.report_next()?
+            {}
             if must_settle {
                 self.extender.ledger.state_mut().settle()?;
             }
@@ -261,7 +304,9 @@ impl Worker {
 
 /// Replaces the state with that of a snapshot, if the snapshot is newer.
 fn restore_now(
-    Extender { ledger, mempool, .. }: &Extender,
+    Extender {
+        ledger, mempool, ..
+    }: &Extender,
     snapshot: &LocalSnapshot,
 ) -> Result<(), SnapshotError> {
     let (snapshots, height) = (&ledger.snapshots, snapshot.index.sequence);
@@ -278,7 +323,9 @@ fn restore_now(
     let new = ledger.state().begin_new()?;
     snapshots.build(snapshot, &new)?;
     FaultPoint::StateBuilt.reach();
-    ledger.state_mut().replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
+    ledger
+        .state_mut()
+        .replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
     FaultPoint::StateReplaced.reach();
     // If the process crashes after replacing the state, the next start performs this step.
     snapshots.begin_log(snapshot, &ledger.blocks)?;

@@ -24,13 +24,18 @@ type Page = Vec<(PlaceView, Deltas)>;
 fn matches(filter: &ActivityFilter, deltas: &Deltas) -> bool {
     let fits = |(asset, units): (&AssetId, &i128)| {
         filter.asset.is_none_or(|wanted| wanted == asset.0)
-            && filter.direction.is_none_or(|wanted| (wanted == Direction::In) == (*units > 0))
+            && filter
+                .direction
+                .is_none_or(|wanted| (wanted == Direction::In) == (*units > 0))
     };
     filter.asset.is_none() && filter.direction.is_none() || deltas.iter().any(fits)
 }
 
 fn after_block(height: u64) -> PlaceView {
-    PlaceView { height: height + 1, index: 0 }
+    PlaceView {
+        height: height + 1,
+        index: 0,
+    }
 }
 
 fn failed(error: impl ToString) -> StateError {
@@ -46,7 +51,10 @@ impl Index {
         max: usize,
     ) -> Result<(Page, Option<PlaceView>), StateError> {
         let newest = after_block(stable);
-        let (mut page, mut last) = (Page::new(), filter.before.map_or(newest, |before| before.min(newest)));
+        let (mut page, mut last) = (
+            Page::new(),
+            filter.before.map_or(newest, |before| before.min(newest)),
+        );
         for (examined, entry) in self.feed(of, last).enumerate() {
             let (rank, deltas) = entry?;
             if rank.height < filter.from_height {
@@ -69,8 +77,9 @@ impl Index {
         (of, page): (Feed, &Page),
         (head, mut balances): (u64, Deltas),
     ) -> Result<Vec<Vec<ChangeView>>, StateError> {
-        let mut newer =
-            self.feed(of, after_block(head)).take(if self.next() > head { MAX_SUMMED } else { 0 });
+        let mut newer = self
+            .feed(of, after_block(head))
+            .take(if self.next() > head { MAX_SUMMED } else { 0 });
         let mut all = Vec::new();
         for (rank, deltas) in page {
             let mut after = Deltas::new();
@@ -80,7 +89,9 @@ impl Index {
                     after.clone_from(&balances);
                 }
                 for (asset, units) in undone {
-                    balances.entry(asset).and_modify(|balance| *balance -= units);
+                    balances
+                        .entry(asset)
+                        .and_modify(|balance| *balance -= units);
                 }
                 if found <= *rank {
                     break;
@@ -90,7 +101,9 @@ impl Index {
                 ChangeView::new(
                     asset.0,
                     *units,
-                    after.get(asset).and_then(|balance| (*balance).try_into().ok()),
+                    after
+                        .get(asset)
+                        .and_then(|balance| (*balance).try_into().ok()),
                 )
             };
             all.push(deltas.iter().map(change).collect());
@@ -113,9 +126,9 @@ impl Index {
             let (state, mut balances) = (ledger.state(), Deltas::new());
             for asset in page.iter().flat_map(|(_, deltas)| deltas.keys()) {
                 let units = match of {
-                    Feed::Account(id) => {
-                        Reader(&*state).holding(&AccountId(id.0), *asset)?.map(|held| held.balance)
-                    }
+                    Feed::Account(id) => Reader(&*state)
+                        .holding(&AccountId(id.0), *asset)?
+                        .map(|held| held.balance),
                     _ => Reader(&*state).asset(*asset)?.map(|asset| asset.supply),
                 };
                 balances.insert(*asset, units.unwrap_or(0).into());
@@ -123,16 +136,31 @@ impl Index {
             Ok::<_, StateError>((page, next, (state.head().sequence.0, balances)))
         };
         let (page, next, current) = reader.workers.users.run(select).await.map_err(failed)??;
-        drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await);
-        let (ranks, first_indexed) = (Vec::from_iter(page.iter().map(|(rank, _)| *rank)), self.first());
-        let changes = reader.workers.users.run(move || self.with_balances((of, &page), current));
+        drop(
+            tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await,
+        );
+        let (ranks, first_indexed) = (
+            Vec::from_iter(page.iter().map(|(rank, _)| *rank)),
+            self.first(),
+        );
+        let changes = reader
+            .workers
+            .users
+            .run(move || self.with_balances((of, &page), current));
         let (mut changes, mut entries) = (changes.await.map_err(failed)??.into_iter(), Vec::new());
         for ranks in ranks.chunk_by(|one, other| one.height == other.height) {
             let height = ranks.first().map_or(0, |rank| rank.height);
-            let missing = || StateError(format!("block {height} is not available on this validator"));
-            let block = reader.read_block(Sequence(height)).await?.ok_or_else(missing)?;
+            let missing =
+                || StateError(format!("block {height} is not available on this validator"));
+            let block = reader
+                .read_block(Sequence(height))
+                .await?
+                .ok_or_else(missing)?;
             let all = transactions(&block)?;
-            for at in ranks.iter().map(|rank| (rank.index & !AFTER_SCHEDULED) as usize) {
+            for at in ranks
+                .iter()
+                .map(|rank| (rank.index & !AFTER_SCHEDULED) as usize)
+            {
                 entries.push(ActivityEntry {
                     height,
                     time_ms: block.header.time.0,
@@ -142,6 +170,10 @@ impl Index {
                 });
             }
         }
-        Ok(ActivityView { entries, next, first_indexed })
+        Ok(ActivityView {
+            entries,
+            next,
+            first_indexed,
+        })
     }
 }

@@ -20,7 +20,12 @@ pub(super) type Deltas = BTreeMap<AssetId, i128>;
 pub(crate) fn basket_move(event: &LedgerEvent) -> Option<AssetId> {
     static BASKET: std::sync::LazyLock<AccountId> =
         std::sync::LazyLock::new(wmall_chain_runtime::reserve::basket_account);
-    let LedgerEvent::Transfer { asset, from, to, .. } = *event else { return None };
+    let LedgerEvent::Transfer {
+        asset, from, to, ..
+    } = *event
+    else {
+        return None;
+    };
     [from, to].contains(&BASKET).then_some(asset)
 }
 
@@ -34,7 +39,12 @@ pub(super) fn prefix(feed: Feed) -> Vec<u8> {
 }
 
 pub(super) fn key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
-    [prefix, &(!rank.height).to_be_bytes(), &(!rank.index).to_be_bytes()].concat()
+    [
+        prefix,
+        &(!rank.height).to_be_bytes(),
+        &(!rank.index).to_be_bytes(),
+    ]
+    .concat()
 }
 
 /// Returns the feed entries of a receipt. `accounts` are those that it concerns.
@@ -44,14 +54,23 @@ pub(super) fn entries<'a>(
     rank: PlaceView,
 ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let of = |account: AccountId| Feed::Account(account.into());
-    let mut all: BTreeMap<_, _> = accounts.map(|account| (prefix(of(*account)), Deltas::new())).collect();
+    let mut all: BTreeMap<_, _> = accounts
+        .map(|account| (prefix(of(*account)), Deltas::new()))
+        .collect();
     for event in receipt.ledger_events() {
         if let Some(asset) = basket_move(&event) {
             all.entry(prefix(Feed::Supply(asset.0))).or_default();
         }
         let (asset, units, sides) = match event {
-            LedgerEvent::Transfer { asset, from, to, units } => (asset, units, [(of(from), -1), (of(to), 1)]),
-            LedgerEvent::Fee { asset, from, units } => (asset, units, [(of(from), -1), (of(fee_pot()), 1)]),
+            LedgerEvent::Transfer {
+                asset,
+                from,
+                to,
+                units,
+            } => (asset, units, [(of(from), -1), (of(to), 1)]),
+            LedgerEvent::Fee { asset, from, units } => {
+                (asset, units, [(of(from), -1), (of(fee_pot()), 1)])
+            }
             LedgerEvent::Issue { asset, to, units } => {
                 (asset, units, [(of(to), 1), (Feed::Supply(asset.0), 1)])
             }
@@ -61,7 +80,10 @@ pub(super) fn entries<'a>(
             _ => continue,
         };
         for (feed, sign) in sides {
-            *all.entry(prefix(feed)).or_default().entry(asset).or_default() += sign * i128::from(units);
+            *all.entry(prefix(feed))
+                .or_default()
+                .entry(asset)
+                .or_default() += sign * i128::from(units);
         }
     }
     for event in exchange::Event::of(receipt) {

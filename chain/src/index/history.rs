@@ -55,18 +55,27 @@ impl Index {
     ) -> Result<HistoryView, StateError> {
         let stable = reader.ledger.heights().stable;
         // Scanning the index is slow enough to delay other calls, so it runs on a worker thread.
-        let found = reader.workers.users.run(move || self.places(&of, (from, stable), max)).await;
+        let found = reader
+            .workers
+            .users
+            .run(move || self.places(&of, (from, stable), max))
+            .await;
         let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
         let mut entries = Vec::with_capacity(places.len());
         // Positions in the same block are adjacent, so each block is read once.
         for places in places.chunk_by(|one, other| one.height == other.height) {
             let height = places.first().map_or(0, |place| place.height);
-            let missing = || StateError(format!("block {height} is not available on this validator"));
-            let block = reader.read_block(Sequence(height)).await?.ok_or_else(missing)?;
+            let missing =
+                || StateError(format!("block {height} is not available on this validator"));
+            let block = reader
+                .read_block(Sequence(height))
+                .await?
+                .ok_or_else(missing)?;
             let all = transactions(&block)?;
             for place in places {
                 let at = place.index as usize;
-                let (transaction, receipt) = (all.get(at), block.receipts.get(at).ok_or_else(missing)?);
+                let (transaction, receipt) =
+                    (all.get(at), block.receipts.get(at).ok_or_else(missing)?);
                 entries.push(EntryView {
                     place: *place,
                     time_ms: block.header.time.0,

@@ -21,8 +21,13 @@ impl Index {
         let state = ledger.state();
         let mut holders = Vec::new();
         for account in accounts {
-            let holding = Reader(&*state).holding(&account, asset)?.filter(|held| held.balance > 0);
-            holders.extend(holding.map(|held| HolderView { account: account.into(), balance: held.balance }));
+            let holding = Reader(&*state)
+                .holding(&account, asset)?
+                .filter(|held| held.balance > 0);
+            holders.extend(holding.map(|held| HolderView {
+                account: account.into(),
+                balance: held.balance,
+            }));
         }
         Ok(HoldersView { holders, next })
     }

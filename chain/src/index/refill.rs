@@ -39,7 +39,11 @@ pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
 }
 
 /// Indexes the newest of the missing blocks: a whole segment if possible, otherwise one block.
-async fn refill(index: &Arc<Index>, blocks: &BlockReader, lacking: Range<u64>) -> Result<(), StateError> {
+async fn refill(
+    index: &Arc<Index>,
+    blocks: &BlockReader,
+    lacking: Range<u64>,
+) -> Result<(), StateError> {
     let newest = Sequence(lacking.end - 1);
     if newest < blocks.ledger.blocks.first() {
         match refill_segment(index, blocks, lacking.clone()).await {
@@ -60,11 +64,22 @@ async fn refill_segment(
     lacking: Range<u64>,
 ) -> Result<bool, StateError> {
     let failed = |error: &dyn std::fmt::Display| StateError(error.to_string());
-    let Some(pruned) = &blocks.pruned else { return Ok(false) };
-    let opened =
-        pruned.open_segment(Sequence(lacking.end - 1), &blocks.ledger.directory.join("refill.segment")).await;
-    let Some(mut reader) = opened? else { return Ok(false) };
-    let (first, ledger) = (lacking.start.max(reader.start().first.0), blocks.ledger.clone());
+    let Some(pruned) = &blocks.pruned else {
+        return Ok(false);
+    };
+    let opened = pruned
+        .open_segment(
+            Sequence(lacking.end - 1),
+            &blocks.ledger.directory.join("refill.segment"),
+        )
+        .await;
+    let Some(mut reader) = opened? else {
+        return Ok(false);
+    };
+    let (first, ledger) = (
+        lacking.start.max(reader.start().first.0),
+        blocks.ledger.clone(),
+    );
     if first >= lacking.end {
         return Ok(false);
     }
@@ -72,12 +87,22 @@ async fn refill_segment(
         let height = block.header.sequence;
         let is_final = ledger.blocks.is_hash_of(height, &block.header.hash())?;
         is_final.then_some(block).ok_or_else(|| {
-            StateError(format!("block {height} in the archive does not match the local history"))
+            StateError(format!(
+                "block {height} in the archive does not match the local history"
+            ))
         })
     };
-    let blocks = std::iter::from_fn(move || reader.next_block().map_err(|e| failed(&e)).transpose());
-    let blocks = blocks.skip_while(move |block| block.as_ref().is_ok_and(|b| b.header.sequence.0 < first));
-    prepend(index, first..lacking.end, blocks.map(move |block| verify(block?))).await.map(|()| true)
+    let blocks =
+        std::iter::from_fn(move || reader.next_block().map_err(|e| failed(&e)).transpose());
+    let blocks =
+        blocks.skip_while(move |block| block.as_ref().is_ok_and(|b| b.header.sequence.0 < first));
+    prepend(
+        index,
+        first..lacking.end,
+        blocks.map(move |block| verify(block?)),
+    )
+    .await
+    .map(|()| true)
 }
 
 async fn prepend(

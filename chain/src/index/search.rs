@@ -38,14 +38,19 @@ impl Database {
         std::fs::File::create(path).map_err(failed)?;
         let connection = Connection::open(path).map_err(failed)?;
         connection.execute_batch(SCHEMA).map_err(failed)?;
-        Ok(Self { connection, unread: Some(0), changed: BTreeSet::new() })
+        Ok(Self {
+            connection,
+            unread: Some(0),
+            changed: BTreeSet::new(),
+        })
     }
 
     fn put(&self, products: &[Product]) -> rusqlite::Result<()> {
         let batch = self.connection.unchecked_transaction()?;
         let prepare = |statement| self.connection.prepare(statement);
-        let mut remove =
-            prepare("DELETE FROM products WHERE rowid = (SELECT place FROM ranks WHERE product = ?)")?;
+        let mut remove = prepare(
+            "DELETE FROM products WHERE rowid = (SELECT place FROM ranks WHERE product = ?)",
+        )?;
         let mut place = prepare("REPLACE INTO ranks VALUES (?, ?)")?;
         let mut insert = prepare("INSERT INTO products (rowid, terms) VALUES (?, ?)")?;
         for product in products {
@@ -74,7 +79,8 @@ impl Database {
             }
         }
         let ids = std::iter::from_fn(|| self.changed.pop_first()).take(STEP);
-        ids.filter_map(|id| state.get(&PRODUCTS, &Position(id.into())).transpose()).collect()
+        ids.filter_map(|id| state.get(&PRODUCTS, &Position(id.into())).transpose())
+            .collect()
     }
 }
 
@@ -82,12 +88,12 @@ impl SearchIndex for Database {
     fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Result<Vec<u64>, StateError> {
         let any = |clause: &Clause| format!("(\"{}\")", clause.join("\" OR \""));
         let expression = Vec::from_iter(clauses.iter().map(any)).join(" AND ");
-        let select =
-            "SELECT rowid FROM products WHERE products MATCH ? AND rowid >= ? ORDER BY rowid LIMIT ?";
+        let select = "SELECT rowid FROM products WHERE products MATCH ? AND rowid >= ? ORDER BY rowid LIMIT ?";
         let mut select = self.connection.prepare(select).map_err(failed)?;
         let from = i64::try_from(from).unwrap_or(i64::MAX);
-        let ranks =
-            select.query_map(params![expression, from, max as i64], |row| Ok(row.get::<_, i64>(0)? as u64));
+        let ranks = select.query_map(params![expression, from, max as i64], |row| {
+            Ok(row.get::<_, i64>(0)? as u64)
+        });
         ranks.and_then(Iterator::collect).map_err(failed)
     }
 }
@@ -100,10 +106,17 @@ pub(crate) struct ProductIndex {
 
 impl ProductIndex {
     pub(crate) fn new(directory: &Path) -> Self {
-        Self { path: directory.join("search.sqlite"), database: None }
+        Self {
+            path: directory.join("search.sqlite"),
+            database: None,
+        }
     }
 
-    pub(crate) fn search(&mut self, ledger: &Ledger, search: &Search) -> Result<Results, StateError> {
+    pub(crate) fn search(
+        &mut self,
+        ledger: &Ledger,
+        search: &Search,
+    ) -> Result<Results, StateError> {
         let started = Instant::now();
         let changed = ledger.state().take_changed_products();
         let known = self.database.take().filter(|_| changed.is_some());
@@ -116,7 +129,9 @@ impl ProductIndex {
             }
             database.put(&products).map_err(failed)?;
             if started.elapsed() > UPDATE_TIME {
-                break Err(StateError("this validator is building its search index; try again".into()));
+                break Err(StateError(
+                    "this validator is building its search index; try again".into(),
+                ));
             }
         };
         self.database = Some(database);
@@ -152,19 +167,32 @@ mod tests {
             ratings: Ratings { count: 1, stars },
         };
         let find = |terms: &str, from| {
-            let ranks =
-                database.find(&[terms.split(' ').map(Into::into).collect(), vec!["§".into()]], from, 9);
+            let ranks = database.find(
+                &[terms.split(' ').map(Into::into).collect(), vec!["§".into()]],
+                from,
+                9,
+            );
             Vec::from_iter(ranks.unwrap().into_iter().map(|rank| rank as u32))
         };
         database
-            .put(&[product(1, "绿茶 \"OR\"", 3), product(2, "绿色茶几", 4), product(3, "绿茶", 5)])
+            .put(&[
+                product(1, "绿茶 \"OR\"", 3),
+                product(2, "绿色茶几", 4),
+                product(3, "绿茶", 5),
+            ])
             .unwrap();
         assert_eq!(
             [find("绿茶", 0), find("or 茶几", 0), find("茶", u64::MAX)],
             [vec![3, 1], vec![2, 1], vec![]]
         );
         database
-            .put(&[product(3, "红茶", 1), Product { skus: vec![], ..product(2, "绿色茶几", 4) }])
+            .put(&[
+                product(3, "红茶", 1),
+                Product {
+                    skus: vec![],
+                    ..product(2, "绿色茶几", 4)
+                },
+            ])
             .unwrap();
         assert_eq!([find("绿茶", 0), find("茶", 0)], [vec![1], vec![1, 3]]);
     }

@@ -15,7 +15,8 @@ use wmall_archive::StoredBlock;
 use wmall_chain_api::{Feed, PlaceView, Subject};
 use wmall_kv::{Changes, Store, StoreError};
 use wmall_ledger::{
-    AccountId, AssetId, LedgerEvent, StateError, Transaction, TransactionId, decode, encode, read_batch,
+    AccountId, AssetId, LedgerEvent, StateError, Transaction, TransactionId, decode, encode,
+    read_batch,
 };
 use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
@@ -80,7 +81,9 @@ fn subject_key(subject: &Subject) -> Vec<u8> {
         // The state identifies an account by this prefix, and the index must agree with the state.
         Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
         Subject::Scheduled(id) => [&[SCHEDULED][..], &AccountId(id.0).prefix()].concat(),
-        Subject::Topic(topic) => [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat(),
+        Subject::Topic(topic) => {
+            [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat()
+        }
     }
 }
 
@@ -94,7 +97,10 @@ fn place_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
 fn place_of(key: &[u8]) -> Option<PlaceView> {
     let (rest, index) = key.split_last_chunk::<4>()?;
     let (_, height) = rest.split_last_chunk::<8>()?;
-    Some(PlaceView { height: u64::from_be_bytes(*height), index: u32::from_be_bytes(*index) })
+    Some(PlaceView {
+        height: u64::from_be_bytes(*height),
+        index: u32::from_be_bytes(*index),
+    })
 }
 
 /// Returns the transactions of a block that have a receipt, in block order. The receipts of scheduled
@@ -105,11 +111,19 @@ pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, Stat
         all.extend(read_batch(&batch.payload).map_err(|e| failed(&e))?);
     }
     // Skipped transactions have no receipt. Most blocks skip none, and then no ids need to be computed.
-    let scheduled =
-        block.receipts.iter().rev().take_while(|receipt| receipt.scheduled_by().is_some()).count();
+    let scheduled = block
+        .receipts
+        .iter()
+        .rev()
+        .take_while(|receipt| receipt.scheduled_by().is_some())
+        .count();
     if all.len() > block.receipts.len() - scheduled {
         let mut receipts = block.receipts.iter().peekable();
-        all.retain(|transaction| receipts.next_if(|r| r.id == transaction.unsigned.id()).is_some());
+        all.retain(|transaction| {
+            receipts
+                .next_if(|r| r.id == transaction.unsigned.id())
+                .is_some()
+        });
     }
     Ok(all)
 }
@@ -122,7 +136,8 @@ fn recipients_key(asset: AssetId, account: &[u8]) -> Vec<u8> {
 }
 
 fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
-    let (LedgerEvent::Transfer { asset, to, .. } | LedgerEvent::Issue { asset, to, .. }) = event else {
+    let (LedgerEvent::Transfer { asset, to, .. } | LedgerEvent::Issue { asset, to, .. }) = event
+    else {
         return None;
     };
     Some((recipients_key(asset, &to.0), Vec::new()))
@@ -133,27 +148,52 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     let (height, mut all) = (block.header.sequence.0, Vec::new());
     let mut transactions = transactions(block)?.into_iter();
     for (index, receipt) in (0..).zip(&block.receipts) {
-        let place = ReceiptPosition { height, index, code: receipt.code, fee: receipt.fee };
+        let place = ReceiptPosition {
+            height,
+            index,
+            code: receipt.code,
+            fee: receipt.fee,
+        };
         all.push((transaction_key(&receipt.id), encode(&place)));
-        let named =
-            transactions.next().map(|transaction| wmall_chain_runtime::accounts(&transaction.unsigned));
-        let subject = if named.is_some() { Subject::Account } else { Subject::Scheduled };
-        let rank = PlaceView { height, index: if named.is_some() { index | AFTER_SCHEDULED } else { index } };
+        let named = transactions
+            .next()
+            .map(|transaction| wmall_chain_runtime::accounts(&transaction.unsigned));
+        let subject = if named.is_some() {
+            Subject::Account
+        } else {
+            Subject::Scheduled
+        };
+        let rank = PlaceView {
+            height,
+            index: if named.is_some() {
+                index | AFTER_SCHEDULED
+            } else {
+                index
+            },
+        };
         let mut accounts = named.unwrap_or_default();
         accounts.extend(receipt.ledger_events().flat_map(|event| event.accounts()));
         all.extend(feeds::entries(receipt, accounts.iter(), rank));
         all.extend(receipt.ledger_events().filter_map(recipient_entry));
         let accounts = accounts.into_iter().map(|account| subject(account.into()));
-        let topics = wmall_chain_runtime::topics(receipt).cloned().map(Subject::Topic);
+        let topics = wmall_chain_runtime::topics(receipt)
+            .cloned()
+            .map(Subject::Topic);
         let at = PlaceView { height, index };
-        all.extend(accounts.chain(topics).map(|subject| (place_key(&subject, at), Vec::new())));
+        all.extend(
+            accounts
+                .chain(topics)
+                .map(|subject| (place_key(&subject, at), Vec::new())),
+        );
     }
     Ok(all)
 }
 
 /// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
 fn migrate(store: &dyn Store) -> Result<(), StoreError> {
-    let Some(blocks) = store.get(LEGACY_BLOCKS)? else { return Ok(()) };
+    let Some(blocks) = store.get(LEGACY_BLOCKS)? else {
+        return Ok(());
+    };
     let mut after = None;
     loop {
         let page = store.scan(&[LEGACY_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
@@ -164,16 +204,28 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
             if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
                 changes.insert([&[ACCOUNTS], prefix, place].concat(), Some(value));
             }
-            if let Some((id, place)) = key.get(1..).and_then(<[u8]>::first_chunk).zip(place_of(&key)) {
-                let (feed, index) =
-                    (feeds::prefix(Feed::Account(AccountId(*id).into())), place.index | AFTER_SCHEDULED);
-                changes.insert(feeds::key(&feed, PlaceView { index, ..place }), Some(encode(&Deltas::new())));
+            if let Some((id, place)) = key
+                .get(1..)
+                .and_then(<[u8]>::first_chunk)
+                .zip(place_of(&key))
+            {
+                let (feed, index) = (
+                    feeds::prefix(Feed::Account(AccountId(*id).into())),
+                    place.index | AFTER_SCHEDULED,
+                );
+                changes.insert(
+                    feeds::key(&feed, PlaceView { index, ..place }),
+                    Some(encode(&Deltas::new())),
+                );
             }
             changes.insert(key, None);
         }
         store.apply(&changes)?;
     }
-    store.apply(&Changes::from([(LEGACY_BLOCKS.to_vec(), None), (BLOCKS.to_vec(), Some(blocks))]))
+    store.apply(&Changes::from([
+        (LEGACY_BLOCKS.to_vec(), None),
+        (BLOCKS.to_vec(), Some(blocks)),
+    ]))
 }
 
 impl Index {
@@ -184,10 +236,14 @@ impl Index {
         let store = Buffered::new(store.map_err(|e| failed(&e))?);
         migrate(&store).map_err(|e| failed(&e))?;
         let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
-        let blocks = known.and_then(|bytes| decode(&bytes).ok()).filter(|(first, next)| first <= next);
+        let blocks = known
+            .and_then(|bytes| decode(&bytes).ok())
+            .filter(|(first, next)| first <= next);
         let blocks = blocks.unwrap_or((1, 1));
-        let recipients_from =
-            store.get(RECIPIENTS_FROM).map_err(|e| failed(&e))?.and_then(|bytes| decode(&bytes).ok());
+        let recipients_from = store
+            .get(RECIPIENTS_FROM)
+            .map_err(|e| failed(&e))?
+            .and_then(|bytes| decode(&bytes).ok());
         Ok(Self {
             recipients_from: recipients_from.unwrap_or(blocks.1).into(),
             store: Box::new(store),
@@ -227,7 +283,9 @@ impl Index {
     ) -> Result<(), StateError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut first, mut next) = *self.blocks.borrow();
-        let oldest = (executed + 1).saturating_sub(self.max).max(blocks.first().0);
+        let oldest = (executed + 1)
+            .saturating_sub(self.max)
+            .max(blocks.first().0);
         let mut changes = Changes::new();
         if next < oldest {
             // All indexed blocks are too old, or a snapshot restore has left a gap.
@@ -237,23 +295,38 @@ impl Index {
         } else {
             // A refill may have lowered the first block since the caller chose these.
             let expected = first..;
-            for (block, _) in
-                leaving.iter().zip(expected).take_while(|(b, height)| b.header.sequence.0 == *height)
+            for (block, _) in leaving
+                .iter()
+                .zip(expected)
+                .take_while(|(b, height)| b.header.sequence.0 == *height)
             {
                 let keys = entries(block)?.into_iter().map(|(key, _)| key);
-                changes.extend(keys.filter(|key| !key.starts_with(&[RECIPIENTS])).map(|key| (key, None)));
+                changes.extend(
+                    keys.filter(|key| !key.starts_with(&[RECIPIENTS]))
+                        .map(|key| (key, None)),
+                );
                 first = block.header.sequence.0 + 1;
             }
         }
         // After a snapshot restore, `next` can be ahead of the caller's `executed`.
-        let end = (executed + 1).min(next.saturating_add(BLOCKS_PER_WRITE)).max(next);
+        let end = (executed + 1)
+            .min(next.saturating_add(BLOCKS_PER_WRITE))
+            .max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
-            let block = block.ok_or_else(|| failed(&format!("block {height} is not in the block log")))?;
-            changes.extend(entries(&block)?.into_iter().map(|(key, value)| (key, Some(value))));
+            let block =
+                block.ok_or_else(|| failed(&format!("block {height} is not in the block log")))?;
+            changes.extend(
+                entries(&block)?
+                    .into_iter()
+                    .map(|(key, value)| (key, Some(value))),
+            );
         }
         changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
-        changes.insert(RECIPIENTS_FROM.to_vec(), Some(encode(&self.recipients_from.load(Relaxed))));
+        changes.insert(
+            RECIPIENTS_FROM.to_vec(),
+            Some(encode(&self.recipients_from.load(Relaxed))),
+        );
         self.blocks.send_replace((first, next));
         self.store.apply(&changes).map_err(|e| failed(&e))?;
         self.blocks.send_replace((first, end));
@@ -282,10 +355,17 @@ impl Index {
             return Ok(());
         }
         for height in heights.clone() {
-            let block = blocks.next().transpose()?.filter(|block| block.header.sequence.0 == height);
+            let block = blocks
+                .next()
+                .transpose()?
+                .filter(|block| block.header.sequence.0 == height);
             let block = block.ok_or_else(|| failed(&format!("block {height} is missing")))?;
-            let changes = entries(&block)?.into_iter().map(|(key, value)| (key, Some(value)));
-            self.store.apply(&changes.collect()).map_err(|e| failed(&e))?;
+            let changes = entries(&block)?
+                .into_iter()
+                .map(|(key, value)| (key, Some(value)));
+            self.store
+                .apply(&changes.collect())
+                .map_err(|e| failed(&e))?;
         }
         let first = first.min(heights.start);
         let range = Changes::from([
@@ -317,24 +397,40 @@ impl Index {
         // The scan's start is exclusive, so use the position just before `from`.
         let before = match (from.height, from.index) {
             (0, 0) => None,
-            (height, 0) => Some(PlaceView { height: height - 1, index: u32::MAX }),
-            (height, index) => Some(PlaceView { height, index: index - 1 }),
+            (height, 0) => Some(PlaceView {
+                height: height - 1,
+                index: u32::MAX,
+            }),
+            (height, index) => Some(PlaceView {
+                height,
+                index: index - 1,
+            }),
         };
         let after = before.map(|place| place_key(subject, place));
-        let found = self.store.scan(&prefix, after.as_deref(), max).map_err(|e| failed(&e))?;
+        let found = self
+            .store
+            .scan(&prefix, after.as_deref(), max)
+            .map_err(|e| failed(&e))?;
         // Check after the scan, because blocks may have been dropped during it.
         let first = self.first();
         if from.height < first && first > 1 {
-            return Err(StateError(format!("this validator's transaction index starts at block {first}")));
+            return Err(StateError(format!(
+                "this validator's transaction index starts at block {first}"
+            )));
         }
         let is_full = found.len() == max;
         let places = found.iter().filter_map(|(key, _)| place_of(key));
         let places: Vec<PlaceView> = places.take_while(|place| place.height <= up_to).collect();
-        let behind = PlaceView { height: up_to + 1, index: 0 }.max(from);
+        let behind = PlaceView {
+            height: up_to + 1,
+            index: 0,
+        }
+        .max(from);
         let next = match places.last() {
-            Some(last) if is_full && places.len() == max => {
-                PlaceView { index: last.index.saturating_add(1), ..*last }
-            }
+            Some(last) if is_full && places.len() == max => PlaceView {
+                index: last.index.saturating_add(1),
+                ..*last
+            },
             _ => behind,
         };
         Ok((places, next))
@@ -348,9 +444,14 @@ impl Index {
         max: usize,
     ) -> Result<Vec<AccountId>, StateError> {
         let after = after.map(|account| recipients_key(asset, &account.0));
-        let found =
-            self.store.scan(&recipients_key(asset, &[]), after.as_deref(), max).map_err(|e| failed(&e))?;
-        Ok(found.iter().filter_map(|(key, _)| Some(AccountId(*key.last_chunk()?))).collect())
+        let found = self
+            .store
+            .scan(&recipients_key(asset, &[]), after.as_deref(), max)
+            .map_err(|e| failed(&e))?;
+        Ok(found
+            .iter()
+            .filter_map(|(key, _)| Some(AccountId(*key.last_chunk()?)))
+            .collect())
     }
 
     /// Iterates over the entries of a feed that precede `before`, newest first.
@@ -372,11 +473,22 @@ impl Index {
             let (key, value) = page.next()?;
             let inverted = place_of(&key)?;
             after = key;
-            let rank = PlaceView { height: !inverted.height, index: !inverted.index };
-            Some(decode(&value).map(|deltas| (rank, deltas)).map_err(|error| failed(&error)))
+            let rank = PlaceView {
+                height: !inverted.height,
+                index: !inverted.index,
+            };
+            Some(
+                decode(&value)
+                    .map(|deltas| (rank, deltas))
+                    .map_err(|error| failed(&error)),
+            )
         });
         // Blocks below the range may be indexed only in part.
-        entries.take_while(|entry| !entry.as_ref().is_ok_and(|(rank, _)| rank.height < self.first()))
+        entries.take_while(|entry| {
+            !entry
+                .as_ref()
+                .is_ok_and(|(rank, _)| rank.height < self.first())
+        })
     }
 
     /// Returns a receiver that wakes when the indexed range changes.
@@ -406,11 +518,23 @@ mod tests {
     /// Builds a block with one record. The sender rotates through `keys`, and the topic is `even` or `odd`.
     fn block(chain: &ChainId, keys: &[KeyFile], height: u64) -> StoredBlock {
         let key = &keys[height as usize % keys.len()];
-        let topic = if height.is_multiple_of(2) { "even" } else { "odd" };
-        let body = Record { topic: topic.into(), data: Vec::new() }.body();
+        let topic = if height.is_multiple_of(2) {
+            "even"
+        } else {
+            "odd"
+        };
+        let body = Record {
+            topic: topic.into(),
+            data: Vec::new(),
+        }
+        .body();
         let transaction = key.sign(Unsigned::new(chain, key.account(), height, 1000, body));
         let id = transaction.unsigned.id();
-        let events = vec![Event { module: 2, topic: topic.into(), data: Vec::new() }];
+        let events = vec![Event {
+            module: 2,
+            topic: topic.into(),
+            data: Vec::new(),
+        }];
         let none = Digest([0; 32]);
         StoredBlock {
             proposed_ms: 1,
@@ -425,8 +549,16 @@ mod tests {
                 receipts: none,
                 writes: none,
             },
-            batches: vec![StoredBatch { origin: key.public(), payload: encode(&vec![encode(&transaction)]) }],
-            receipts: vec![Receipt { id, code: 0, fee: 0, events }],
+            batches: vec![StoredBatch {
+                origin: key.public(),
+                payload: encode(&vec![encode(&transaction)]),
+            }],
+            receipts: vec![Receipt {
+                id,
+                code: 0,
+                fee: 0,
+                events,
+            }],
         }
     }
 
@@ -435,43 +567,84 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (id, mut alias) = ([5; 32], [5; 32]);
         alias[31] = 0;
-        let key = |id: [u8; 32], height: u64| [&b"a"[..], &id, &height.to_be_bytes(), &[0; 4]].concat();
-        let store = Buffered::new(LsmStore::create_anew(&directory.path().join("transactions")).unwrap());
-        let former =
-            [(key(id, 3), Vec::new()), (key(alias, 7), Vec::new()), (b"b".to_vec(), encode(&(1u64, 10u64)))];
-        store.apply(&former.into_iter().map(|(key, value)| (key, Some(value))).collect()).unwrap();
+        let key =
+            |id: [u8; 32], height: u64| [&b"a"[..], &id, &height.to_be_bytes(), &[0; 4]].concat();
+        let store =
+            Buffered::new(LsmStore::create_anew(&directory.path().join("transactions")).unwrap());
+        let former = [
+            (key(id, 3), Vec::new()),
+            (key(alias, 7), Vec::new()),
+            (b"b".to_vec(), encode(&(1u64, 10u64))),
+        ];
+        store
+            .apply(
+                &former
+                    .into_iter()
+                    .map(|(key, value)| (key, Some(value)))
+                    .collect(),
+            )
+            .unwrap();
         store.flush();
         drop(store);
 
         let index = Index::open(directory.path(), 100).unwrap();
-        let (places, _) = index.places(&Subject::Account(Hex(id)), (PlaceView::default(), 9), 10).unwrap();
-        assert_eq!(places.iter().map(|place| place.height).collect::<Vec<_>>(), [3, 7]);
-        let feed = index.feed(Feed::Account(Hex(id)), PlaceView { height: 10, index: 0 });
-        assert_eq!(Vec::from_iter(feed.map(|entry| entry.unwrap().0.height)), [7, 3]);
-        assert_eq!((index.first(), index.next(), index.store.scan(b"a", None, 1).unwrap().len()), (1, 10, 0));
+        let (places, _) = index
+            .places(&Subject::Account(Hex(id)), (PlaceView::default(), 9), 10)
+            .unwrap();
+        assert_eq!(
+            places.iter().map(|place| place.height).collect::<Vec<_>>(),
+            [3, 7]
+        );
+        let feed = index.feed(
+            Feed::Account(Hex(id)),
+            PlaceView {
+                height: 10,
+                index: 0,
+            },
+        );
+        assert_eq!(
+            Vec::from_iter(feed.map(|entry| entry.unwrap().0.height)),
+            [7, 3]
+        );
+        assert_eq!(
+            (
+                index.first(),
+                index.next(),
+                index.store.scan(b"a", None, 1).unwrap().len()
+            ),
+            (1, 10, 0)
+        );
     }
 
     #[test]
     fn the_last_blocks_are_found_by_id_account_and_topic() {
         let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
         let keys: Vec<KeyFile> = (0..3).map(|_| KeyFile::generate().unwrap()).collect();
-        let blocks =
-            BlockLog::open(
-                directory.path(),
-                Arc::new(SimDisk::new()),
-                &chain,
-                || None::<std::iter::Empty<_>>,
-            )
-            .unwrap();
-        let all: Vec<StoredBlock> = (1..=300).map(|height| block(&chain, &keys, height)).collect();
+        let blocks = BlockLog::open(directory.path(), Arc::new(SimDisk::new()), &chain, || {
+            None::<std::iter::Empty<_>>
+        })
+        .unwrap();
+        let all: Vec<StoredBlock> = (1..=300)
+            .map(|height| block(&chain, &keys, height))
+            .collect();
         let catch_up = |index: &Index, to: u64| {
             while index.blocks.borrow().1 <= to {
-                let leaving = index.leaving(to).map(|height| blocks.read(Sequence(height)).unwrap().unwrap());
-                index.advance(&blocks, to, &leaving.collect::<Vec<_>>()).unwrap();
+                let leaving = index
+                    .leaving(to)
+                    .map(|height| blocks.read(Sequence(height)).unwrap().unwrap());
+                index
+                    .advance(&blocks, to, &leaving.collect::<Vec<_>>())
+                    .unwrap();
             }
         };
         let heights = |index: &Index, subject: &Subject, from: u64| -> Vec<u64> {
-            let (mut found, mut next) = (Vec::new(), PlaceView { height: from, index: 0 });
+            let (mut found, mut next) = (
+                Vec::new(),
+                PlaceView {
+                    height: from,
+                    index: 0,
+                },
+            );
             while next.height <= 290 {
                 let (places, after) = index.places(subject, (next, 290), 7).unwrap();
                 assert!(after > next, "it goes on");
@@ -480,25 +653,43 @@ mod tests {
             }
             found
         };
-        all.iter().for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
+        all.iter()
+            .for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
         let account = Subject::Account(Hex::from(keys[1].account()));
-        let (even, mine): (Vec<u64>, Vec<u64>) =
-            ((201..=290).filter(|h| h % 2 == 0).collect(), (201..=290).filter(|h| h % 3 == 1).collect());
+        let (even, mine): (Vec<u64>, Vec<u64>) = (
+            (201..=290).filter(|h| h % 2 == 0).collect(),
+            (201..=290).filter(|h| h % 3 == 1).collect(),
+        );
         for steps in [vec![50, 60, 180, 300], vec![300]] {
             let _ = std::fs::remove_dir_all(directory.path().join("transactions"));
             let index = Index::open(directory.path(), 100).unwrap();
             steps.iter().for_each(|to| catch_up(&index, *to));
             assert_eq!(heights(&index, &Subject::Topic("even".into()), 201), even);
             assert_eq!(heights(&index, &account, 201), mine);
-            assert!(index.places(&account, (PlaceView::default(), 290), 7).is_err(), "the first are gone");
-            assert_eq!(index.place(&all[250].receipts[0].id).map(|place| place.height), Some(251));
+            assert!(
+                index
+                    .places(&account, (PlaceView::default(), 290), 7)
+                    .is_err(),
+                "the first are gone"
+            );
+            assert_eq!(
+                index
+                    .place(&all[250].receipts[0].id)
+                    .map(|place| place.height),
+                Some(251)
+            );
             assert_eq!(index.place(&all[150].receipts[0].id), None);
             // Each block has an id, an account, a feed and a topic entry. Two more keys hold the ranges.
-            assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 4 * 100 + 2);
+            assert_eq!(
+                index.store.scan(&[], None, usize::MAX).unwrap().len(),
+                4 * 100 + 2
+            );
             assert!(index.lacking(300).is_empty());
             // An index without recipients is filled again, and stays readable meanwhile.
             index.recipients_from.store(301, Relaxed);
-            index.prepend(291..301, all[290..].iter().cloned().map(Ok)).unwrap();
+            index
+                .prepend(291..301, all[290..].iter().cloned().map(Ok))
+                .unwrap();
             assert_eq!((index.lacking(300), index.first()), (201..291, 201));
         }
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
@@ -510,10 +701,27 @@ mod tests {
         index.advance(&blocks, 60, &[]).unwrap();
         assert!(index.leaving(60).is_empty());
         catch_up(&index, 300);
-        assert_eq!(heights(&index, &account, 251), mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>());
+        assert_eq!(
+            heights(&index, &account, 251),
+            mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>()
+        );
         // The index is cleared and then fails before it has indexed a block. A reader must get an error for
         // the dropped blocks.
         index.advance(&blocks, 1000, &[]).unwrap_err();
-        assert!(index.places(&account, (PlaceView { height: 260, index: 0 }, 290), 7).is_err());
+        assert!(
+            index
+                .places(
+                    &account,
+                    (
+                        PlaceView {
+                            height: 260,
+                            index: 0
+                        },
+                        290
+                    ),
+                    7
+                )
+                .is_err()
+        );
     }
 }

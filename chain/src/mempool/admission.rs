@@ -3,8 +3,8 @@
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
-    AccountId, FeeRule, MAX_VALID_MS, Reader, Rejected, Skipped, StateError, Transaction, TransactionId,
-    would_skip,
+    AccountId, FeeRule, MAX_VALID_MS, Reader, Rejected, Skipped, StateError, Transaction,
+    TransactionId, would_skip,
 };
 
 use super::Mempool;
@@ -26,11 +26,21 @@ const RETRY_AFTER_MS: u64 = 500;
 fn refused(id: Option<Hex>, code: RefusalCode, why: impl ToString) -> Submitted {
     let retry = matches!(code, RefusalCode::PoolFull | RefusalCode::Unavailable);
     let retry_after_ms = retry.then_some(RETRY_AFTER_MS);
-    Submitted { id, refused: Some(why.to_string()), code: Some(code), retry_after_ms }
+    Submitted {
+        id,
+        refused: Some(why.to_string()),
+        code: Some(code),
+        retry_after_ms,
+    }
 }
 
 fn taken(id: Hex) -> Submitted {
-    Submitted { id: Some(id), refused: None, code: None, retry_after_ms: None }
+    Submitted {
+        id: Some(id),
+        refused: None,
+        code: None,
+        retry_after_ms: None,
+    }
 }
 
 impl Mempool {
@@ -43,22 +53,38 @@ impl Mempool {
 
     /// Validates transactions, admits those that can execute, and returns a result for each. This is slow
     /// enough to block other tasks, so call it on a worker thread.
-    pub(crate) fn submit<B: AsRef<[u8]>>(&self, transactions: &[B], source: &Source) -> Vec<Submitted> {
-        let unavailable = |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
+    pub(crate) fn submit<B: AsRef<[u8]>>(
+        &self,
+        transactions: &[B],
+        source: &Source,
+    ) -> Vec<Submitted> {
+        let unavailable =
+            |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
         if self.consensus.is_diverged(&self.ledger) {
             return unavailable("this validator's state has diverged from the other validators'");
         }
         if !self.has_disk_space() {
             return unavailable("the validator's disk is nearly full");
         }
-        let Ok(parameters) = self.ledger.state().with_next_rules(|state| Reader(state).parameters()) else {
+        let Ok(parameters) = self
+            .ledger
+            .state()
+            .with_next_rules(|state| Reader(state).parameters())
+        else {
             return unavailable("the validator cannot read its state");
         };
         let checked = check_each(&self.ledger.chain, transactions).into_iter();
-        checked.map(|checked| self.take(checked, source, &parameters.fees)).collect()
+        checked
+            .map(|checked| self.take(checked, source, &parameters.fees))
+            .collect()
     }
 
-    fn take(&self, checked: Result<Transaction, Rejected>, source: &Source, fees: &FeeRule) -> Submitted {
+    fn take(
+        &self,
+        checked: Result<Transaction, Rejected>,
+        source: &Source,
+        fees: &FeeRule,
+    ) -> Submitted {
         let transaction = match checked {
             Ok(transaction) => transaction,
             Err(why) => return refused(None, RefusalCode::Invalid, why),
@@ -79,7 +105,8 @@ impl Mempool {
                 self.tracker().drop_pending(&id, Dropped::Replaced)
             }
             Some(_) => {
-                if !self.consensus.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce) {
+                if !self.consensus.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce)
+                {
                     // It was relayed to a validator, which may have lost it. Relay it again.
                     self.pool().put_back(transaction);
                     self.ready.notify_one();
@@ -90,8 +117,15 @@ impl Mempool {
         let answer = self.take_new(transaction, id, source, fees);
         // The transaction itself may be the cause: its block is being written, or became durable since the
         // lookup.
-        let may_be_used = matches!(answer.code, Some(RefusalCode::NonceUsed | RefusalCode::CannotPay));
-        if may_be_used && self.tracker().is_used(&id) { taken(id.into()) } else { answer }
+        let may_be_used = matches!(
+            answer.code,
+            Some(RefusalCode::NonceUsed | RefusalCode::CannotPay)
+        );
+        if may_be_used && self.tracker().is_used(&id) {
+            taken(id.into())
+        } else {
+            answer
+        }
     }
 
     /// Whether a different transaction has used this transaction's nonce.
@@ -137,7 +171,9 @@ impl Mempool {
                 return Ok(Err((RefusalCode::Invalid, why)));
             }
             Ok(match would_skip(&Modules, state, &transaction, now)? {
-                Some(why @ Skipped::CannotPay { .. }) => Err((RefusalCode::CannotPay, why.to_string())),
+                Some(why @ Skipped::CannotPay { .. }) => {
+                    Err((RefusalCode::CannotPay, why.to_string()))
+                }
                 Some(why) => Err((RefusalCode::NotAllowed, why.to_string())),
                 None => Ok(claims(state, fees, &transaction)?),
             })
@@ -168,7 +204,9 @@ impl Mempool {
         let added = self.pool().add(transaction, next, source);
         match added {
             // Clients may submit the evicted transactions again.
-            Ok(gone) => gone.iter().for_each(|gone| self.tracker().drop_pending(gone, Dropped::Evicted)),
+            Ok(gone) => gone
+                .iter()
+                .for_each(|gone| self.tracker().drop_pending(gone, Dropped::Evicted)),
             Err(why) => {
                 self.tracker().forget(&id);
                 let code = match why {
@@ -185,7 +223,10 @@ impl Mempool {
 
     /// Returns a transaction's status and, if it is in a block, its position. Returns `None` if it is
     /// unknown.
-    pub(crate) fn find(&self, id: &TransactionId) -> Option<(TransactionView, Option<ReceiptPosition>)> {
+    pub(crate) fn find(
+        &self,
+        id: &TransactionId,
+    ) -> Option<(TransactionView, Option<ReceiptPosition>)> {
         let (place, own) = {
             let tracker = self.tracker();
             (tracker.place(id), tracker.own(id))
@@ -221,17 +262,24 @@ mod tests {
     #[test]
     fn concurrent_submissions_of_one_transaction_both_succeed() {
         let chain = Chain::new(4);
-        let (mempool, transaction) =
-            (chain.parts_of(0).mempool.clone(), decode::<Transaction>(&chain.record(0).0).unwrap());
+        let (mempool, transaction) = (
+            chain.parts_of(0).mempool.clone(),
+            decode::<Transaction>(&chain.record(0).0).unwrap(),
+        );
         let id = transaction.unsigned.id();
         // Simulates two calls that both looked the transaction up before either recorded it.
         for _ in 0..2 {
             assert_eq!(
-                mempool.take_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE).refused,
+                mempool
+                    .take_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE)
+                    .refused,
                 None
             );
         }
-        assert_eq!(mempool.find(&id).map(|(view, _)| view.stage), Some(Stage::Pending));
+        assert_eq!(
+            mempool.find(&id).map(|(view, _)| view.stage),
+            Some(Stage::Pending)
+        );
         assert_eq!(mempool.pool().len(), 1);
     }
 }

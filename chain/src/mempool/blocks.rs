@@ -29,7 +29,10 @@ impl SkippedTransaction {
 impl Mempool {
     /// Records the transactions of a block. Call it before the state shows their nonces as used.
     pub(crate) fn begin_block(&self, height: Sequence, receipts: &[Receipt]) {
-        self.tracker().begin(height.0, receipts.iter().map(|receipt| receipt.id).collect());
+        self.tracker().begin(
+            height.0,
+            receipts.iter().map(|receipt| receipt.id).collect(),
+        );
     }
 
     /// Records the receipts of a block that is durable.
@@ -53,21 +56,29 @@ impl Mempool {
     ) {
         self.record_dropped(own, &skipped);
         // Only the validator that admitted a transaction retries it.
-        let again: Vec<SkippedTransaction> =
-            skipped.into_iter().filter(|passed| passed.origin == *own).collect();
+        let again: Vec<SkippedTransaction> = skipped
+            .into_iter()
+            .filter(|passed| passed.origin == *own)
+            .collect();
         // Read errors are ignored here: an unreadable state stops the executor.
         let free = |passed: &SkippedTransaction| {
             let unsigned = &passed.transaction.unsigned;
             let lane = (unsigned.sender, unsigned.lane);
             let next = self.ledger.next_nonce(&lane).ok();
-            next.filter(|next| *next <= unsigned.nonce).map(|next| (lane, unsigned.nonce, next))
+            next.filter(|next| *next <= unsigned.nonce)
+                .map(|next| (lane, unsigned.nonce, next))
         };
         let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
         let mut pool = self.pool();
         pool.resume_proofs();
-        lanes.iter().for_each(|(lane, next)| pool.advance(lane, *next));
-        free.iter().for_each(|(lane, nonce, next)| pool.rewind_lane(lane, *nonce, *next));
-        for SkippedTransaction { transaction, .. } in again.into_iter().filter(|passed| passed.is_early()) {
+        lanes
+            .iter()
+            .for_each(|(lane, next)| pool.advance(lane, *next));
+        free.iter()
+            .for_each(|(lane, nonce, next)| pool.rewind_lane(lane, *nonce, *next));
+        for SkippedTransaction { transaction, .. } in
+            again.into_iter().filter(|passed| passed.is_early())
+        {
             if transaction.unsigned.valid_until_ms > time.0 {
                 pool.put_back(transaction);
             }
@@ -77,7 +88,9 @@ impl Mempool {
         }
         drop(pool);
         let mut tracker = self.tracker();
-        lanes.iter().for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
+        lanes
+            .iter()
+            .for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
         drop(tracker);
         self.recheck_accounts(lanes.iter().map(|((sender, _), _)| *sender), time);
     }
@@ -95,7 +108,11 @@ impl Mempool {
                 .next_nonce(&(unsigned.sender, unsigned.lane))
                 .is_ok_and(|next| next <= unsigned.nonce)
             {
-                self.tracker().record_dropped(passed.id, passed.why.into(), unsigned.valid_until_ms);
+                self.tracker().record_dropped(
+                    passed.id,
+                    passed.why.into(),
+                    unsigned.valid_until_ms,
+                );
             }
         }
     }
@@ -105,20 +122,27 @@ impl Mempool {
     fn recheck_accounts(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
         // Release each lock before taking the next.
         let pool = self.pool();
-        let waiting: BTreeSet<AccountId> =
-            senders.filter(|sender| pool.lane_heads(*sender).next().is_some()).collect();
-        let firsts: Vec<Transaction> =
-            waiting.into_iter().flat_map(|sender| pool.lane_heads(sender)).cloned().collect();
+        let waiting: BTreeSet<AccountId> = senders
+            .filter(|sender| pool.lane_heads(*sender).next().is_some())
+            .collect();
+        let firsts: Vec<Transaction> = waiting
+            .into_iter()
+            .flat_map(|sender| pool.lane_heads(sender))
+            .cloned()
+            .collect();
         drop(pool);
         let state = self.ledger.state();
         let skipped = |waiting: Transaction| {
-            let why = state.with_next_rules(|state| would_skip(&Modules, state, &waiting, now)).ok()??;
+            let why = state
+                .with_next_rules(|state| would_skip(&Modules, state, &waiting, now))
+                .ok()??;
             Some((waiting.unsigned, why))
         };
         let void: Vec<(Unsigned, Skipped)> = firsts.into_iter().filter_map(skipped).collect();
         drop(state);
         for (unsigned, why) in void {
-            self.pool().remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
+            self.pool()
+                .remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
             self.tracker().drop_pending(&unsigned.id(), why.into());
         }
     }
@@ -130,6 +154,7 @@ impl Mempool {
         let next = |lane: Lane| Some((lane, self.ledger.next_nonce(&lane).ok()?));
         let used: Vec<(Lane, u64)> = lanes.into_iter().filter_map(next).collect();
         let mut pool = self.pool();
-        used.iter().for_each(|(lane, next)| pool.advance(lane, *next));
+        used.iter()
+            .for_each(|(lane, next)| pool.advance(lane, *next));
     }
 }

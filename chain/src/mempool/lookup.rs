@@ -7,7 +7,11 @@ use super::Mempool;
 use super::tracker::Dropped;
 
 fn view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupView {
-    LookupView { state, reason: None, valid_until_ms }
+    LookupView {
+        state,
+        reason: None,
+        valid_until_ms,
+    }
 }
 
 impl Mempool {
@@ -22,21 +26,29 @@ impl Mempool {
         // A transaction moves from pending to placed, so this order cannot miss it in between.
         let (pending, dropped, is_executed) = {
             let tracker = self.tracker();
-            (tracker.pending(id), tracker.dropped(id), tracker.is_used(id))
+            (
+                tracker.pending(id),
+                tracker.dropped(id),
+                tracker.is_used(id),
+            )
         };
         match self.find(id).map(|(found, _)| found.stage) {
             Some(Stage::Final) => return Ok(view(TransactionState::Final, None)),
             Some(Stage::Ordered) => return Ok(view(TransactionState::Ordered, None)),
             _ if pending.is_some() || is_executed => {
-                return Ok(view(TransactionState::Pending, pending.map(|(.., until)| until)));
+                return Ok(view(
+                    TransactionState::Pending,
+                    pending.map(|(.., until)| until),
+                ));
             }
             _ => {}
         }
         Ok(match dropped {
             Some((Dropped::Expired, until)) => view(TransactionState::Expired, Some(until)),
-            Some((why, until)) => {
-                LookupView { reason: Some(why.to_string()), ..view(TransactionState::Dropped, Some(until)) }
-            }
+            Some((why, until)) => LookupView {
+                reason: Some(why.to_string()),
+                ..view(TransactionState::Dropped, Some(until))
+            },
             None => self.lookup_in_batches(id)?,
         })
     }
@@ -48,7 +60,8 @@ impl Mempool {
             return Ok(view(TransactionState::Unknown, None));
         };
         let time = self.ledger.state().head().time;
-        let is_nonce_used = self.ledger.next_nonce(&(unsigned.sender, unsigned.lane))? > unsigned.nonce;
+        let is_nonce_used =
+            self.ledger.next_nonce(&(unsigned.sender, unsigned.lane))? > unsigned.nonce;
         let state = match is_nonce_used {
             true if self.tracker().is_used(id) => TransactionState::Pending,
             // The transaction itself may have used the nonce, in a block that is no longer tracked.

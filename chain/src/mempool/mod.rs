@@ -56,7 +56,17 @@ impl Mempool {
     ) -> Self {
         let (tracker, ready, stored) = Default::default();
         let pool = Mutex::new(Pool::new(capacity));
-        Self { pool, tracker, ready, stored, index, batches, ledger, consensus, clock }
+        Self {
+            pool,
+            tracker,
+            ready,
+            stored,
+            index,
+            batches,
+            ledger,
+            consensus,
+            clock,
+        }
     }
 
     fn pool(&self) -> MutexGuard<'_, Pool> {
@@ -111,7 +121,9 @@ impl Mempool {
     /// Requeues transactions that were taken for a batch but did not get into a block.
     pub(crate) fn put_back(&self, transactions: impl IntoIterator<Item = Transaction>) {
         let mut pool = self.pool();
-        transactions.into_iter().for_each(|transaction| pool.put_back(transaction));
+        transactions
+            .into_iter()
+            .for_each(|transaction| pool.put_back(transaction));
     }
 
     /// Records that transactions were relayed to another validator.
@@ -131,7 +143,9 @@ impl Mempool {
     /// Records that a batch with these admitted transactions is durable.
     pub(crate) fn record_stored(&self, transactions: &[Transaction]) {
         let mut tracker = self.tracker();
-        transactions.iter().for_each(|transaction| tracker.record_stored(&transaction.unsigned));
+        transactions
+            .iter()
+            .for_each(|transaction| tracker.record_stored(&transaction.unsigned));
         drop(tracker);
         self.stored.notify_waiters();
     }
@@ -142,6 +156,8 @@ impl Mempool {
         if self.pool().has_ready() {
             self.wake();
         }
-        expired.iter().for_each(|id| self.tracker().drop_void(id, now));
+        expired
+            .iter()
+            .for_each(|id| self.tracker().drop_void(id, now));
     }
 }

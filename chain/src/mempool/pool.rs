@@ -31,7 +31,8 @@ const PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
 /// Returns the weight of a body's proof. Declared work weighs as much as a proof that takes the same share of a block.
 fn weight_of(body: &wmall_ledger::Body) -> u32 {
-    let work = Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
+    let work =
+        Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
     Modules.proof_weight(body) + work as u32
 }
 
@@ -173,7 +174,9 @@ impl Pool {
         let (lane, nonce) = ((unsigned.sender, unsigned.lane), unsigned.nonce);
         let bytes = encode(&transaction).len();
         let (count, held) = self.sources.get(source).copied().unwrap_or_default();
-        if source.0.is_some() && (count >= self.max.div_ceil(2) || held + bytes > MAX_POOL_BYTES / 2) {
+        if source.0.is_some()
+            && (count >= self.max.div_ceil(2) || held + bytes > MAX_POOL_BYTES / 2)
+        {
             return Err(Refused::TooMany);
         }
         if nonce >= next.saturating_add(MAX_NONCES_AHEAD) {
@@ -203,9 +206,19 @@ impl Pool {
         let waiting = self.lanes.entry(lane).or_default();
         waiting.next = waiting.next.max(next);
         waiting.executed = waiting.executed.max(next);
-        self.enter(lane, Entry { transaction, bytes, source: source.clone() });
+        self.enter(
+            lane,
+            Entry {
+                transaction,
+                bytes,
+                source: source.clone(),
+            },
+        );
         self.enqueue(lane);
-        Ok(dropped.iter().map(|(_, entry)| entry.transaction.unsigned.id()).collect())
+        Ok(dropped
+            .iter()
+            .map(|(_, entry)| entry.transaction.unsigned.id())
+            .collect())
     }
 
     /// Adds a system transaction of this validator, even if the pool is full. Does nothing if a transaction
@@ -219,13 +232,17 @@ impl Pool {
     /// Returns the first waiting transaction in each lane of an account.
     pub(crate) fn lane_heads(&self, sender: AccountId) -> impl Iterator<Item = &Transaction> {
         let lanes = self.lanes.range((sender, 0)..=(sender, u8::MAX));
-        lanes.filter_map(|(_, waiting)| Some(&waiting.transactions.first_key_value()?.1.transaction))
+        lanes
+            .filter_map(|(_, waiting)| Some(&waiting.transactions.first_key_value()?.1.transaction))
     }
 
     /// Removes a transaction that can no longer execute. Later ones in its lane wait until the nonce is
     /// filled.
     pub(crate) fn remove(&mut self, lane: &Lane, nonce: u64) {
-        if let Some(entry) = self.lanes.get_mut(lane).and_then(|waiting| waiting.transactions.remove(&nonce))
+        if let Some(entry) = self
+            .lanes
+            .get_mut(lane)
+            .and_then(|waiting| waiting.transactions.remove(&nonce))
         {
             self.left(&entry);
             self.enqueue(*lane);
@@ -245,12 +262,16 @@ impl Pool {
     /// called after every change to a lane.
     fn enqueue(&mut self, lane: Lane) {
         self.gapped.remove(&lane);
-        let Some(waiting) = self.lanes.get_mut(&lane) else { return };
+        let Some(waiting) = self.lanes.get_mut(&lane) else {
+            return;
+        };
         let is_ready = waiting.transactions.contains_key(&waiting.next);
         if is_ready && !waiting.queued {
             waiting.queued = true;
             self.queue.push_back(lane);
-        } else if !is_ready && !waiting.transactions.is_empty() && !waiting.under_way.contains(&waiting.next)
+        } else if !is_ready
+            && !waiting.transactions.is_empty()
+            && !waiting.under_way.contains(&waiting.next)
         {
             self.gapped.insert(lane);
         }
@@ -266,12 +287,23 @@ impl Pool {
             return;
         }
         // If the lane was removed in the meantime, it restarts at this nonce.
-        let new = || Waiting { next: nonce, executed: nonce, ..Waiting::default() };
+        let new = || Waiting {
+            next: nonce,
+            executed: nonce,
+            ..Waiting::default()
+        };
         let waiting = self.lanes.entry(lane).or_insert_with(new);
         waiting.next = waiting.next.min(nonce);
         waiting.executed = waiting.executed.min(nonce);
         let bytes = encode(&transaction).len();
-        self.enter(lane, Entry { transaction, bytes, source: Source::default() });
+        self.enter(
+            lane,
+            Entry {
+                transaction,
+                bytes,
+                source: Source::default(),
+            },
+        );
         self.enqueue(lane);
     }
 
@@ -287,19 +319,27 @@ impl Pool {
     /// Stops counting a relayed transaction as in flight. The validator that receives it does not report its
     /// outcome.
     pub(crate) fn hand_over(&mut self, lane: &Lane, nonce: u64) {
-        if self.lanes.get_mut(lane).is_some_and(|waiting| waiting.under_way.remove(&nonce)) {
+        if self
+            .lanes
+            .get_mut(lane)
+            .is_some_and(|waiting| waiting.under_way.remove(&nonce))
+        {
             self.enqueue(*lane);
         }
     }
 
     /// Whether a transaction with this lane and nonce is waiting in the pool.
     pub(crate) fn has(&self, lane: &Lane, nonce: u64) -> bool {
-        self.lanes.get(lane).is_some_and(|waiting| waiting.transactions.contains_key(&nonce))
+        self.lanes
+            .get(lane)
+            .is_some_and(|waiting| waiting.transactions.contains_key(&nonce))
     }
 
     /// Advances a lane to `next`, its next nonce in the state, and drops the transactions with lower nonces.
     pub(crate) fn advance(&mut self, lane: &Lane, next: u64) {
-        let Some(waiting) = self.lanes.get_mut(lane) else { return };
+        let Some(waiting) = self.lanes.get_mut(lane) else {
+            return;
+        };
         let later = waiting.transactions.split_off(&next);
         let void = std::mem::replace(&mut waiting.transactions, later);
         waiting.next = waiting.next.max(next);
@@ -314,7 +354,8 @@ impl Pool {
         }
         self.enqueue(*lane);
         void.values().for_each(|entry| self.left(entry));
-        self.over.extend(void.values().map(|entry| entry.transaction.unsigned.id()));
+        self.over
+            .extend(void.values().map(|entry| entry.transaction.unsigned.id()));
     }
 
     /// Returns all lanes that the pool tracks.
@@ -329,7 +370,9 @@ impl Pool {
         // Deferred lanes that have had their turn go last.
         let mut served = Vec::new();
         while !is_full && let Some(lane) = self.queue.pop_front() {
-            let Some(waiting) = self.lanes.get_mut(&lane) else { continue };
+            let Some(waiting) = self.lanes.get_mut(&lane) else {
+                continue;
+            };
             waiting.queued = false;
             let mut gone = Vec::new();
             while let Some(entry) = waiting.transactions.remove(&waiting.next) {
@@ -345,7 +388,12 @@ impl Pool {
                 if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
-                    if gone.is_empty() { &mut self.deferred } else { &mut served }.push(lane);
+                    if gone.is_empty() {
+                        &mut self.deferred
+                    } else {
+                        &mut served
+                    }
+                    .push(lane);
                     break;
                 }
                 let end = entry.transaction.unsigned.valid_until_ms;
@@ -391,8 +439,14 @@ impl Pool {
         self.resume_proofs();
         let mut over = Vec::new();
         self.lanes.retain(|_, waiting| {
-            let is_over = |_: &u64, entry: &mut Entry| entry.transaction.unsigned.valid_until_ms < now.0;
-            over.extend(waiting.transactions.extract_if(.., is_over).map(|(_, entry)| entry));
+            let is_over =
+                |_: &u64, entry: &mut Entry| entry.transaction.unsigned.valid_until_ms < now.0;
+            over.extend(
+                waiting
+                    .transactions
+                    .extract_if(.., is_over)
+                    .map(|(_, entry)| entry),
+            );
             if waiting.left_until < now.0 {
                 waiting.next = waiting.executed;
                 waiting.under_way.clear();

@@ -41,15 +41,23 @@ pub(crate) fn claims(
         return Ok(Vec::new());
     }
     let claim = |account: AccountId, units: u64| {
-        let balance = Reader(state).holding(&account, rule.asset)?.map_or(0, |held| held.balance);
-        Ok::<_, StateError>(Claim { account, units, balance })
+        let balance = Reader(state)
+            .holding(&account, rule.asset)?
+            .map_or(0, |held| held.balance);
+        Ok::<_, StateError>(Claim {
+            account,
+            units,
+            balance,
+        })
     };
     let rule = rule.with_proof(wmall_chain_runtime::surcharge(&unsigned.body));
     let bytes = encode(transaction).len();
     // A transaction adds at most one state trie leaf per account that it names, plus six for a hold.
     let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 6;
-    let fee =
-        claim(unsigned.fee_payer.unwrap_or(unsigned.sender), rule.fee(bytes, leaves).min(unsigned.max_fee))?;
+    let fee = claim(
+        unsigned.fee_payer.unwrap_or(unsigned.sender),
+        rule.fee(bytes, leaves).min(unsigned.max_fee),
+    )?;
     if fee.balance < rule.fee(bytes, 0) {
         // Only a free system transaction is admitted without funds.
         return Ok(Vec::new());
@@ -58,7 +66,10 @@ pub(crate) fn claims(
     Ok(match outgoing {
         0 => vec![fee],
         _ if fee.account == unsigned.sender => {
-            vec![Claim { units: fee.units.saturating_add(outgoing), ..fee }]
+            vec![Claim {
+                units: fee.units.saturating_add(outgoing),
+                ..fee
+            }]
         }
         _ => vec![fee, claim(unsigned.sender, outgoing)?],
     })
@@ -74,10 +85,19 @@ impl Reservations {
     /// An account's first claim always succeeds: a single transfer that exceeds the balance still pays its
     /// fee, and fails with a receipt.
     pub(crate) fn reserve(&mut self, claims: &[Claim]) -> Result<(), Overdrawn> {
-        for &Claim { account, units, balance } in claims {
+        for &Claim {
+            account,
+            units,
+            balance,
+        } in claims
+        {
             let reserved = self.0.get(&account).copied().unwrap_or(0);
             if reserved > 0 && reserved + u128::from(units) > u128::from(balance) {
-                return Err(Overdrawn { account, balance, reserved: reserved.min(balance.into()) as u64 });
+                return Err(Overdrawn {
+                    account,
+                    balance,
+                    reserved: reserved.min(balance.into()) as u64,
+                });
             }
         }
         for claim in claims {
@@ -89,7 +109,11 @@ impl Reservations {
     /// Releases claims that were reserved.
     pub(crate) fn release(&mut self, claims: &[Claim]) {
         for claim in claims {
-            let left = self.0.remove(&claim.account).unwrap_or(0).saturating_sub(claim.units.into());
+            let left = self
+                .0
+                .remove(&claim.account)
+                .unwrap_or(0)
+                .saturating_sub(claim.units.into());
             if left > 0 {
                 self.0.insert(claim.account, left);
             }
@@ -102,7 +126,11 @@ mod tests {
     use super::*;
 
     fn claim(account: u8, units: u64) -> Claim {
-        Claim { account: AccountId([account; 32]), units, balance: 100 }
+        Claim {
+            account: AccountId([account; 32]),
+            units,
+            balance: 100,
+        }
     }
 
     #[test]
@@ -110,7 +138,10 @@ mod tests {
         let mut reservations = Reservations::default();
         assert!(reservations.reserve(&[claim(1, 60)]).is_ok());
         assert!(reservations.reserve(&[claim(2, 10), claim(1, 41)]).is_err());
-        assert!(reservations.reserve(&[claim(2, u64::MAX)]).is_ok(), "the failed call reserved nothing");
+        assert!(
+            reservations.reserve(&[claim(2, u64::MAX)]).is_ok(),
+            "the failed call reserved nothing"
+        );
         assert!(reservations.reserve(&[claim(2, 1)]).is_err());
         assert!(reservations.reserve(&[claim(1, 40)]).is_ok());
         reservations.release(&[claim(1, 60), claim(1, 40), claim(2, u64::MAX)]);

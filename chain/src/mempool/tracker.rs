@@ -80,16 +80,34 @@ impl Tracker {
         if !self.own.contains_key(&id) && !self.is_used(&id) {
             self.enter(id, transaction, Vec::new());
         }
-        self.own.entry(id).and_modify(|waiting| waiting.stage = Stage::Stored);
+        self.own
+            .entry(id)
+            .and_modify(|waiting| waiting.stage = Stage::Stored);
     }
 
     fn enter(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
-        let &Unsigned { sender, lane, nonce, valid_until_ms, .. } = transaction;
+        let &Unsigned {
+            sender,
+            lane,
+            nonce,
+            valid_until_ms,
+            ..
+        } = transaction;
         let (stage, lane) = (Stage::Pending, (sender, lane));
         if !claims.is_empty() {
             self.claimants.insert((lane, nonce, id));
         }
-        self.own.insert(id, Waiting { stage, valid_until_ms, lane, nonce, claims, has_missed_blocks: false });
+        self.own.insert(
+            id,
+            Waiting {
+                stage,
+                valid_until_ms,
+                lane,
+                nonce,
+                claims,
+                has_missed_blocks: false,
+            },
+        );
         self.ends.insert((valid_until_ms, id));
     }
 
@@ -131,18 +149,34 @@ impl Tracker {
 
     /// Drops a transaction that left the pool because it expired before `now` or its nonce was used.
     pub(crate) fn drop_void(&mut self, id: &TransactionId, now: Time) {
-        let has_expired = self.own.get(id).is_some_and(|waiting| waiting.valid_until_ms < now.0);
-        self.drop_pending(id, if has_expired { Dropped::Expired } else { Dropped::Replaced });
+        let has_expired = self
+            .own
+            .get(id)
+            .is_some_and(|waiting| waiting.valid_until_ms < now.0);
+        self.drop_pending(
+            id,
+            if has_expired {
+                Dropped::Expired
+            } else {
+                Dropped::Replaced
+            },
+        );
     }
 
     /// Drops a lane's transactions whose nonces other transactions have used, and releases their claims. This
     /// cannot wait for a block to skip them, because their batches may never be proposed.
     pub(crate) fn drop_replaced(&mut self, lane: Lane, next_nonce: u64) {
         let lowest = TransactionId([0; 32]);
-        let passed = self.claimants.range((lane, 0, lowest)..(lane, next_nonce, lowest));
-        let replaced: Vec<TransactionId> =
-            passed.map(|(.., id)| *id).filter(|id| !self.is_used(id)).collect();
-        replaced.iter().for_each(|id| self.drop_pending(id, Dropped::Replaced));
+        let passed = self
+            .claimants
+            .range((lane, 0, lowest)..(lane, next_nonce, lowest));
+        let replaced: Vec<TransactionId> = passed
+            .map(|(.., id)| *id)
+            .filter(|id| !self.is_used(id))
+            .collect();
+        replaced
+            .iter()
+            .for_each(|id| self.drop_pending(id, Dropped::Replaced));
     }
 
     /// Remembers why a transaction had no effect.
@@ -159,7 +193,9 @@ impl Tracker {
 
     /// Records that a snapshot replaced the state, so that pending transactions may have executed unseen.
     pub(crate) fn skip_blocks(&mut self) {
-        self.own.values_mut().for_each(|waiting| waiting.has_missed_blocks = true);
+        self.own
+            .values_mut()
+            .for_each(|waiting| waiting.has_missed_blocks = true);
     }
 
     /// Returns the reason and the expiry time of a dropped transaction.
@@ -169,7 +205,9 @@ impl Tracker {
 
     /// Returns the lane, nonce and expiry time of a pending transaction.
     pub(crate) fn pending(&self, id: &TransactionId) -> Option<(Lane, u64, u64)> {
-        self.own.get(id).map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
+        self.own
+            .get(id)
+            .map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
     }
 
     /// Records the transactions of a block that is executed but not durable yet.
@@ -185,7 +223,11 @@ impl Tracker {
     /// Records the receipts of a durable block, and drops the pending transactions that expired before its
     /// time.
     pub(crate) fn add(&mut self, (height, time): (u64, Time), receipts: &[Receipt]) {
-        while self.writing.pop_front_if(|(writing, _)| *writing <= height).is_some() {}
+        while self
+            .writing
+            .pop_front_if(|(writing, _)| *writing <= height)
+            .is_some()
+        {}
         let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
         for (_, id) in std::mem::replace(&mut self.ends, valid) {
             self.drop_pending(&id, Dropped::Expired);
@@ -193,7 +235,12 @@ impl Tracker {
         for (index, receipt) in (0..).zip(receipts) {
             self.forget(&receipt.id);
             self.dropped.remove(&receipt.id);
-            let place = ReceiptPosition { height, index, code: receipt.code, fee: receipt.fee };
+            let place = ReceiptPosition {
+                height,
+                index,
+                code: receipt.code,
+                fee: receipt.fee,
+            };
             if self.placed.insert(receipt.id, place).is_none() {
                 self.order.push_back(receipt.id);
             }

@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 use wmall_chain_api::KeyFile;
 use wmall_ledger::{Body, Genesis, Unsigned, join_batch};
 use wmall_rbft::{
-    Batch, Digest, Epoch, MAX_MESSAGE, Message, NewView, Seat, Sequence, ValidatorSet, View, ViewChange,
-    Vote, VoteKind,
+    Batch, Digest, Epoch, MAX_MESSAGE, Message, NewView, Seat, Sequence, ValidatorSet, View,
+    ViewChange, Vote, VoteKind,
 };
 
 use super::hello::Introduction;
@@ -25,20 +25,41 @@ pub async fn attack(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let chain = genesis.id();
     let set = ValidatorSet::new(Epoch(0), genesis.validators.iter().map(|v| v.key).collect())?;
-    let seat = set.seat_of(&key.public()).ok_or("the key is not in the genesis validator set")?;
+    let seat = set
+        .seat_of(&key.public())
+        .ok_or("the key is not in the genesis validator set")?;
     let vote = |sequence: u64, digest: u8| {
         let (kind, digest) = (VoteKind::Commit, Digest([digest; 32]));
-        let vote = Vote { epoch: Epoch(0), kind, view: View(0), sequence: Sequence(sequence), digest };
+        let vote = Vote {
+            epoch: Epoch(0),
+            kind,
+            view: View(0),
+            sequence: Sequence(sequence),
+            digest,
+        };
         Message::Commit(vote.sign(&chain, seat, &key.signer())).encode()
     };
     // Victims ignore votes outside their window, which may have moved before the attacker connects.
-    let votes: Vec<_> = (8..200).step_by(10).flat_map(|at| [vote(at, 1), vote(at, 2)]).collect();
+    let votes: Vec<_> = (8..200)
+        .step_by(10)
+        .flat_map(|at| [vote(at, 1), vote(at, 2)])
+        .collect();
     let view = longest_view(seat);
     let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
     let mut attacks = JoinSet::new();
     for victim in victims {
-        let own = Introduction { chain, key: key.clone(), process: [9; 16] };
-        attacks.spawn(attack_one(socket.clone(), own, *victim, votes.clone(), view.clone()));
+        let own = Introduction {
+            chain,
+            key: key.clone(),
+            process: [9; 16],
+        };
+        attacks.spawn(attack_one(
+            socket.clone(),
+            own,
+            *victim,
+            votes.clone(),
+            view.clone(),
+        ));
     }
     while attacks.join_next().await.is_some() {}
     Ok(())
@@ -47,22 +68,49 @@ pub async fn attack(
 /// Builds a `NewView` of the maximum message size. It decodes, but fails verification.
 fn longest_view(seat: Seat) -> Bytes {
     let (epoch, view, signature) = (Epoch(0), View(1), [0; 64]);
-    let change = ViewChange { epoch, view, stable: None, prepared: Vec::new(), seat, signature };
+    let change = ViewChange {
+        epoch,
+        view,
+        stable: None,
+        prepared: Vec::new(),
+        seat,
+        signature,
+    };
     let changes = vec![change.clone(); MAX_MESSAGE / Message::ViewChange(change).encode().len()];
-    Message::NewView(NewView { epoch, view, changes, signature }).encode().into()
+    Message::NewView(NewView {
+        epoch,
+        view,
+        changes,
+        signature,
+    })
+    .encode()
+    .into()
 }
 
 /// Builds a well-formed batch whose transaction expired long ago.
 fn stale_batch(Introduction { chain, key, .. }: &Introduction, nonce: u64) -> Vec<u8> {
-    let body = Body { module: u16::MAX, payload: vec![7; 60 << 10] };
+    let body = Body {
+        module: u16::MAX,
+        payload: vec![7; 60 << 10],
+    };
     let payload = join_batch(&[key.sign(Unsigned::new(chain, key.account(), nonce, 0, body))]);
     Message::encode_batch(&Batch::sign(chain, key.public(), payload, &key.signer()))
 }
 
-async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes: Vec<Vec<u8>>, view: Bytes) {
+async fn attack_one(
+    socket: Socket,
+    own: Introduction,
+    victim: SocketAddr,
+    votes: Vec<Vec<u8>>,
+    view: Bytes,
+) {
     for round in 0u64.. {
-        let Ok(connecting) = socket.connect(victim) else { return };
-        let Ok(connection) = connecting.await else { continue };
+        let Ok(connecting) = socket.connect(victim) else {
+            return;
+        };
+        let Ok(connection) = connecting.await else {
+            continue;
+        };
         if own.dial(&connection).await.is_err() {
             continue;
         }
@@ -71,7 +119,9 @@ async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes
             stream.write_all(&[class as u8]).await.ok()?;
             Some(stream)
         };
-        let Some(mut stream) = open(Class::Votes).await else { continue };
+        let Some(mut stream) = open(Class::Votes).await else {
+            continue;
+        };
         for vote in &votes {
             let _ = write_frame(&mut stream, vote.clone()).await;
         }
@@ -89,7 +139,9 @@ async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
             3 => {
-                let Some(mut stream) = open(Class::Batches).await else { continue };
+                let Some(mut stream) = open(Class::Batches).await else {
+                    continue;
+                };
                 for nonce in 0..200 {
                     let _ = write_frame(&mut stream, stale_batch(&own, round << 8 | nonce)).await;
                 }
@@ -97,8 +149,13 @@ async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes
             // Request all blocks repeatedly.
             _ => {
                 for _ in 0..200 {
-                    let request = Request::Blocks { from: 1, checkpoint: Sequence(10) };
-                    let Ok(stream) = connection.open_bi().await else { break };
+                    let request = Request::Blocks {
+                        from: 1,
+                        checkpoint: Sequence(10),
+                    };
+                    let Ok(stream) = connection.open_bi().await else {
+                        break;
+                    };
                     let _ = ask(stream, &request).await;
                 }
             }

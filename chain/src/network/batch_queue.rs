@@ -44,7 +44,13 @@ impl BatchQueue {
         if self.known.len() >= MAX_TRACKED_BATCHES {
             self.forget_sent();
         }
-        self.known.insert(digest, Entry { held_until: None, hold });
+        self.known.insert(
+            digest,
+            Entry {
+                held_until: None,
+                hold,
+            },
+        );
         self.waiting.push_back(digest);
         true
     }
@@ -53,7 +59,10 @@ impl BatchQueue {
     pub(super) fn pop(&mut self, now: Instant) -> Option<Digest> {
         let digest = self.waiting.pop_front()?;
         if let Some(entry) = self.known.get_mut(&digest) {
-            *entry = Entry { held_until: Some(now + entry.hold), hold: LONGEST_HOLD.min(2 * entry.hold) };
+            *entry = Entry {
+                held_until: Some(now + entry.hold),
+                hold: LONGEST_HOLD.min(2 * entry.hold),
+            };
         }
         Some(digest)
     }
@@ -62,7 +71,8 @@ impl BatchQueue {
     pub(super) fn withdraw(&mut self, stored: &[Digest]) {
         let removed = stored.iter().filter_map(|digest| self.known.remove(digest));
         if removed.filter(|entry| entry.held_until.is_none()).count() > 0 {
-            self.waiting.retain(|digest| self.known.contains_key(digest));
+            self.waiting
+                .retain(|digest| self.known.contains_key(digest));
         }
     }
 
@@ -88,9 +98,15 @@ mod tests {
             (0..3).for_each(|_| _ = queue.push(digest(0), now));
             std::iter::from_fn(|| queue.pop(now)).count() == 1
         };
-        assert_eq!((0..50).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 7, 15, 31, 47]);
+        assert_eq!(
+            (0..50).filter(is_sent).collect::<Vec<_>>(),
+            [0, 1, 3, 7, 15, 31, 47]
+        );
         queue.forget_sent();
-        assert!(queue.push(digest(0), start), "a new connection has brought nothing yet");
+        assert!(
+            queue.push(digest(0), start),
+            "a new connection has brought nothing yet"
+        );
     }
 
     #[test]
@@ -99,7 +115,10 @@ mod tests {
         assert!((0..4).all(|n| queue.push(digest(n), now)));
         assert_eq!(queue.pop(now), Some(digest(0)));
         queue.withdraw(&[0, 2, 9].map(digest));
-        assert!(queue.push(digest(0), now), "it may have dropped the batch since");
+        assert!(
+            queue.push(digest(0), now),
+            "it may have dropped the batch since"
+        );
         assert!(std::iter::from_fn(|| queue.pop(now)).eq([1, 3, 0].map(digest)));
     }
 
@@ -107,7 +126,9 @@ mod tests {
     fn a_peer_that_reads_nothing_or_reports_nothing_takes_bounded_memory() {
         let (mut queue, now) = (BatchQueue::default(), Instant::now());
         assert_eq!(
-            (0..2 * MAX_TRACKED_BATCHES).filter(|n| queue.push(digest(*n), now)).count(),
+            (0..2 * MAX_TRACKED_BATCHES)
+                .filter(|n| queue.push(digest(*n), now))
+                .count(),
             MAX_TRACKED_BATCHES
         );
         for n in 2 * MAX_TRACKED_BATCHES..4 * MAX_TRACKED_BATCHES {

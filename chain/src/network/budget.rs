@@ -13,7 +13,9 @@ const MIN_WINDOW: u32 = 256 << 10;
 /// Returns how many bytes of one stream may be in transit. As many again may wait for the engine after being
 /// read.
 pub(super) fn window(peers: usize) -> u32 {
-    u32::try_from(TOTAL / peers.max(1)).unwrap_or(MAX_WINDOW).clamp(MIN_WINDOW, MAX_WINDOW)
+    u32::try_from(TOTAL / peers.max(1))
+        .unwrap_or(MAX_WINDOW)
+        .clamp(MIN_WINDOW, MAX_WINDOW)
 }
 
 /// Returns how many bytes of votes may be queued for one peer. A single message may exceed this.

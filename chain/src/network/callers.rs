@@ -52,14 +52,23 @@ impl Callers {
             None => self.make_room(source, has_seat)?,
         }
         let (evicted, share) = (CancellationToken::new(), Share::new_for_peer());
-        let caller = Arc::new(Caller { process, source, evicted, share });
+        let caller = Arc::new(Caller {
+            process,
+            source,
+            evicted,
+            share,
+        });
         self.0.insert(key, caller.clone());
         Ok(caller)
     }
 
     /// Ensures that there is a slot for a follower from this address, evicting another follower if that is
     /// fair.
-    fn make_room(&mut self, source: IpAddr, has_seat: impl Fn(&PublicKey) -> bool) -> Result<(), VarInt> {
+    fn make_room(
+        &mut self,
+        source: IpAddr,
+        has_seat: impl Fn(&PublicKey) -> bool,
+    ) -> Result<(), VarInt> {
         let followers = self.0.iter().filter(|(key, _)| !has_seat(key));
         let followers: Vec<(PublicKey, IpAddr)> =
             followers.map(|(key, known)| (*key, known.source)).collect();
@@ -69,8 +78,13 @@ impl Callers {
         let places = |source: IpAddr| followers.iter().filter(|(_, at)| *at == source).count();
         let max = followers.iter().max_by_key(|(_, at)| places(*at));
         // Require a difference of two, or two addresses would keep evicting each other.
-        let (key, _) = max.filter(|(_, at)| places(*at) > places(source) + 1).ok_or(REFUSED)?;
-        self.0.remove(key).iter().for_each(|caller| caller.evicted.cancel());
+        let (key, _) = max
+            .filter(|(_, at)| places(*at) > places(source) + 1)
+            .ok_or(REFUSED)?;
+        self.0
+            .remove(key)
+            .iter()
+            .for_each(|caller| caller.evicted.cancel());
         Ok(())
     }
 }
@@ -82,29 +96,50 @@ mod tests {
     const SEATED: u8 = 200;
 
     fn admit(callers: &mut Callers, key: u8, host: u8) -> Result<Arc<Caller>, VarInt> {
-        let peer = Peer { key: [key; 32], process: [host; 16] };
+        let peer = Peer {
+            key: [key; 32],
+            process: [host; 16],
+        };
         callers.admit((peer, [10, 0, 0, host].into()), |key| key[0] == SEATED)
     }
 
     #[test]
     fn one_address_cannot_take_all_follower_slots() {
         let mut callers = Callers::default();
-        let first: Vec<_> = (0..40).filter_map(|key| admit(&mut callers, key, 1).ok()).collect();
+        let first: Vec<_> = (0..40)
+            .filter_map(|key| admit(&mut callers, key, 1).ok())
+            .collect();
         assert_eq!(first.len(), MAX_FOLLOWERS);
-        let second: Vec<_> = (40..80).filter_map(|key| admit(&mut callers, key, 2).ok()).collect();
-        let evicted = first.iter().filter(|caller| caller.evicted.is_cancelled()).count();
-        assert_eq!((second.len(), evicted), (MAX_FOLLOWERS / 2, MAX_FOLLOWERS / 2));
+        let second: Vec<_> = (40..80)
+            .filter_map(|key| admit(&mut callers, key, 2).ok())
+            .collect();
+        let evicted = first
+            .iter()
+            .filter(|caller| caller.evicted.is_cancelled())
+            .count();
+        assert_eq!(
+            (second.len(), evicted),
+            (MAX_FOLLOWERS / 2, MAX_FOLLOWERS / 2)
+        );
         assert_eq!(admit(&mut callers, 80, 1).err(), Some(REFUSED));
         assert!(admit(&mut callers, SEATED, 1).is_ok());
         drop(second);
-        assert!(admit(&mut callers, 80, 1).is_ok(), "places are free once their connections have ended");
+        assert!(
+            admit(&mut callers, 80, 1).is_ok(),
+            "places are free once their connections have ended"
+        );
     }
 
     #[test]
     fn a_key_has_one_process_and_few_connections() {
         let mut callers = Callers::default();
-        let all: Vec<_> = (0..9).filter_map(|_| admit(&mut callers, SEATED, 1).ok()).collect();
-        assert_eq!((all.len(), admit(&mut callers, SEATED, 2).err()), (MAX_CONNECTIONS_PER_PEER, Some(TWIN)));
+        let all: Vec<_> = (0..9)
+            .filter_map(|_| admit(&mut callers, SEATED, 1).ok())
+            .collect();
+        assert_eq!(
+            (all.len(), admit(&mut callers, SEATED, 2).err()),
+            (MAX_CONNECTIONS_PER_PEER, Some(TWIN))
+        );
         drop(all);
         assert!(admit(&mut callers, SEATED, 2).is_ok());
     }

@@ -17,7 +17,13 @@ const MAX_CONCURRENT_SUBMITS: usize = 2;
 const RATE: f64 = (32 << 20) as f64;
 /// Limits of the queue for block and snapshot requests: one per source address, however many connections it
 /// has.
-const READ_QUEUE_LIMITS: Bounds = Bounds { room: 256, most: 1, kept: 0, first: 1, reserve: 0 };
+const READ_QUEUE_LIMITS: Bounds = Bounds {
+    room: 256,
+    most: 1,
+    kept: 0,
+    first: 1,
+    reserve: 0,
+};
 
 /// The resource limits that all followers share.
 pub(super) struct FollowerLimits {
@@ -42,7 +48,10 @@ impl FollowerLimits {
     }
 
     /// Builds a response that needs signature verification, within the concurrency limit.
-    pub(super) async fn check(&self, response: impl Future<Output = Option<Vec<u8>>>) -> Option<Vec<u8>> {
+    pub(super) async fn check(
+        &self,
+        response: impl Future<Output = Option<Vec<u8>>>,
+    ) -> Option<Vec<u8>> {
         let _share = self.checks.acquire().await.ok()?;
         response.await
     }
@@ -71,13 +80,17 @@ mod tests {
 
     #[tokio::test]
     async fn many_requests_from_one_address_do_not_starve_others() {
-        let (follower_limits, (answered, mut order)) =
-            (Arc::new(FollowerLimits::new()), tokio::sync::mpsc::unbounded_channel());
+        let (follower_limits, (answered, mut order)) = (
+            Arc::new(FollowerLimits::new()),
+            tokio::sync::mpsc::unbounded_channel(),
+        );
         for host in [1; 20].into_iter().chain([2]) {
             let (follower_limits, answered) = (follower_limits.clone(), answered.clone());
             tokio::spawn(async move {
                 let response = async { answered.send(host).ok().map(|()| vec![0; 1 << 20]) };
-                follower_limits.pace(([10, 0, 0, host].into(), Duration::from_secs(60)), response).await
+                follower_limits
+                    .pace(([10, 0, 0, host].into(), Duration::from_secs(60)), response)
+                    .await
             });
         }
         let mut before = 0;

@@ -29,15 +29,26 @@ pub(crate) struct Followers {
 impl Followers {
     /// Creates the policy, and registers it for live updates through SIGHUP and `wmall node set`.
     /// A channel admits only listed followers, whatever `open` says.
-    pub(crate) fn live(config: &FollowersConfig, has_rpc_tokens: bool, is_channel: bool) -> Arc<Self> {
-        let followers = Arc::new(Self { config: Mutex::new(config.clone()), has_rpc_tokens, is_channel });
+    pub(crate) fn live(
+        config: &FollowersConfig,
+        has_rpc_tokens: bool,
+        is_channel: bool,
+    ) -> Arc<Self> {
+        let followers = Arc::new(Self {
+            config: Mutex::new(config.clone()),
+            has_rpc_tokens,
+            is_channel,
+        });
         let changed = followers.clone();
         wmall_runtime::live::offer(
             "followers",
             &["allow", "open"],
             config,
             move |config: &FollowersConfig| {
-                *changed.config.lock().unwrap_or_else(PoisonError::into_inner) = config.clone();
+                *changed
+                    .config
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner) = config.clone();
                 Ok(())
             },
         );
@@ -46,12 +57,21 @@ impl Followers {
 
     /// Whether unlisted peers may read.
     pub(crate) fn is_open(&self) -> bool {
-        self.config.lock().unwrap_or_else(PoisonError::into_inner).open && !self.is_channel
+        self.config
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .open
+            && !self.is_channel
     }
 
     /// Returns what the peer with this key may do now.
     pub(super) fn access(&self, key: &PublicKey, handles: &NetworkHandles) -> Access {
-        let is_listed = self.config.lock().unwrap_or_else(PoisonError::into_inner).allow.contains(&Hex(*key));
+        let is_listed = self
+            .config
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .allow
+            .contains(&Hex(*key));
         match self.is_open() {
             _ if is_listed || is_validator(key, handles, self.is_channel) => Access::ReadAndRelay,
             _ if !self.is_channel && is_of_member(key, handles) => Access::ReadAndRelay,
@@ -78,16 +98,26 @@ fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> 
         return true;
     }
     let state = handles.ledger.state();
-    let is_next =
-        Reader(&*state).seats().is_ok_and(|seats| seats.next.is_some_and(|next| next.keys.contains(key)));
-    let just_left = newest.next().filter(|set| set.seat_of(key).is_some()).is_some_and(|set| {
-        let end =
-            state.end_of(set.epoch()).ok().flatten().and_then(|bytes| wmall_ledger::decode(&bytes).ok());
-        end.is_none_or(|end: wmall_ledger::CertifiedCheckpoint| match is_channel {
-            true => !end.is_last_of_its_epoch(),
-            false => state.head().sequence < end.checkpoint.sequence.plus(handles.ledger.config.window()),
-        })
-    });
+    let is_next = Reader(&*state)
+        .seats()
+        .is_ok_and(|seats| seats.next.is_some_and(|next| next.keys.contains(key)));
+    let just_left = newest
+        .next()
+        .filter(|set| set.seat_of(key).is_some())
+        .is_some_and(|set| {
+            let end = state
+                .end_of(set.epoch())
+                .ok()
+                .flatten()
+                .and_then(|bytes| wmall_ledger::decode(&bytes).ok());
+            end.is_none_or(|end: wmall_ledger::CertifiedCheckpoint| match is_channel {
+                true => !end.is_last_of_its_epoch(),
+                false => {
+                    state.head().sequence
+                        < end.checkpoint.sequence.plus(handles.ledger.config.window())
+                }
+            })
+        });
     is_next || just_left
 }
 
@@ -101,15 +131,28 @@ mod tests {
         let chain = Chain::new(4);
         let (handles, validator) = (chain.parts_of(0).network(), chain.genesis.validators[1].key);
         let access = |open, has_rpc_tokens| {
-            let config = Mutex::new(FollowersConfig { allow: vec![Hex([1; 32])], open });
-            let followers = Followers { config, has_rpc_tokens, is_channel: false };
+            let config = Mutex::new(FollowersConfig {
+                allow: vec![Hex([1; 32])],
+                open,
+            });
+            let followers = Followers {
+                config,
+                has_rpc_tokens,
+                is_channel: false,
+            };
             assert_eq!(
                 [validator, [1; 32]].map(|key| followers.access(&key, &handles)),
                 [Access::ReadAndRelay; 2]
             );
             followers.access(&[2; 32], &handles)
         };
-        assert_eq!([access(false, false), access(false, true)], [Access::None; 2]);
-        assert_eq!([access(true, false), access(true, true)], [Access::ReadAndRelay, Access::Read]);
+        assert_eq!(
+            [access(false, false), access(false, true)],
+            [Access::None; 2]
+        );
+        assert_eq!(
+            [access(true, false), access(true, true)],
+            [Access::ReadAndRelay, Access::Read]
+        );
     }
 }

@@ -50,31 +50,63 @@ enum End {
 
 fn signed(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], String> {
     let mut derived = [0u8; 32];
-    let exported =
-        connection.export_keying_material(&mut derived, b"EXPERIMENTAL wmall validator", &[end as u8]);
+    let exported = connection.export_keying_material(
+        &mut derived,
+        b"EXPERIMENTAL wmall validator",
+        &[end as u8],
+    );
     exported.map_err(|_| "cannot export keying material from the TLS session")?;
     let content = encode(&(derived, hello.chain, hello.key, hello.process));
-    Ok(blake3::derive_key("wmall 2026 validator hello v1", &content))
+    Ok(blake3::derive_key(
+        "wmall 2026 validator hello v1",
+        &content,
+    ))
 }
 
 impl Introduction {
-    async fn say(&self, connection: &Connection, end: End, stream: &mut SendStream) -> Result<(), String> {
+    async fn say(
+        &self,
+        connection: &Connection,
+        end: End,
+        stream: &mut SendStream,
+    ) -> Result<(), String> {
         let (chain, key, process) = (self.chain.0.0, self.key.public(), self.process);
-        let mut hello = Hello { chain, key, process, signature: [0; 64] };
+        let mut hello = Hello {
+            chain,
+            key,
+            process,
+            signature: [0; 64],
+        };
         hello.signature = self.key.signer().sign(&signed(connection, end, &hello)?);
-        write_frame(stream, encode(&hello)).await.map_err(|e| e.to_string())
+        write_frame(stream, encode(&hello))
+            .await
+            .map_err(|e| e.to_string())
     }
 
-    async fn hear(&self, connection: &Connection, end: End, stream: &mut RecvStream) -> Result<Peer, String> {
-        let bytes = read_frame(stream, MAX_HELLO).await.map_err(|e| e.to_string())?;
+    async fn hear(
+        &self,
+        connection: &Connection,
+        end: End,
+        stream: &mut RecvStream,
+    ) -> Result<Peer, String> {
+        let bytes = read_frame(stream, MAX_HELLO)
+            .await
+            .map_err(|e| e.to_string())?;
         let hello: Hello = decode(&bytes).map_err(|e| e.to_string())?;
         if hello.chain != self.chain.0.0 {
             return Err("the peer belongs to a different chain".into());
         }
-        if !Zip215.check(&hello.key, &signed(connection, end, &hello)?, &hello.signature) {
+        if !Zip215.check(
+            &hello.key,
+            &signed(connection, end, &hello)?,
+            &hello.signature,
+        ) {
             return Err("the peer's handshake signature does not match its key".into());
         }
-        Ok(Peer { key: hello.key, process: hello.process })
+        Ok(Peer {
+            key: hello.key,
+            process: hello.process,
+        })
     }
 
     /// Performs the handshake as the dialling end, and returns the peer's identity.
@@ -84,17 +116,22 @@ impl Introduction {
             self.say(connection, End::Dialer, &mut send).await?;
             self.hear(connection, End::Acceptor, &mut receive).await
         };
-        tokio::time::timeout(LIMIT, talk).await.map_err(|_| "the handshake timed out")?
+        tokio::time::timeout(LIMIT, talk)
+            .await
+            .map_err(|_| "the handshake timed out")?
     }
 
     /// Performs the handshake as the accepting end, and returns the peer's identity.
     pub(super) async fn accept(&self, connection: &Connection) -> Result<Peer, String> {
         let talk = async {
-            let (mut send, mut receive) = connection.accept_bi().await.map_err(|e| e.to_string())?;
+            let (mut send, mut receive) =
+                connection.accept_bi().await.map_err(|e| e.to_string())?;
             let peer = self.hear(connection, End::Dialer, &mut receive).await?;
             self.say(connection, End::Acceptor, &mut send).await?;
             Ok(peer)
         };
-        tokio::time::timeout(LIMIT, talk).await.map_err(|_| "the handshake timed out")?
+        tokio::time::timeout(LIMIT, talk)
+            .await
+            .map_err(|_| "the handshake timed out")?
     }
 }

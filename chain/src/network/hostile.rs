@@ -17,19 +17,32 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
     let mut chain = Chain::new(4);
     (0..3).for_each(|i| chain.start(i));
     let key = KeyFile::load(&chain.configs[3].raw.key).unwrap();
-    let victims: Vec<_> = chain.configs[..3].iter().map(|config| config.raw.listen).collect();
+    let victims: Vec<_> = chain.configs[..3]
+        .iter()
+        .map(|config| config.raw.listen)
+        .collect();
     let genesis = chain.genesis.clone();
     let attack = tokio::spawn(async move { attack(&genesis, &key, &victims).await.unwrap() });
     for round in 0..5 {
-        chain.put(round as usize % 3, round * 10..round * 10 + 10).await;
+        chain
+            .put(round as usize % 3, round * 10..round * 10 + 10)
+            .await;
     }
     let (client, topic) = (chain.client(0).await, Subject::Topic("equivocation".into()));
     let recorded = async {
-        while client.history(topic.clone(), PlaceView::default(), 1).await.unwrap().entries.is_empty() {
+        while client
+            .history(topic.clone(), PlaceView::default(), 1)
+            .await
+            .unwrap()
+            .entries
+            .is_empty()
+        {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(LONG, recorded).await.expect("the double vote was not recorded on the chain");
+    tokio::time::timeout(LONG, recorded)
+        .await
+        .expect("the double vote was not recorded on the chain");
     attack.abort();
     for i in 0..3 {
         chain.stop(i).await;
@@ -42,13 +55,28 @@ async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     let chain = Chain::new(4);
     let (raw, (to_engine, mut heard)) = (&chain.configs[0].raw, queues());
     let key = KeyFile::load(&raw.key).unwrap();
-    let peers = Peers::bind(raw.listen, key, chain.parts_of(0).network(), to_engine, Arc::default()).unwrap();
+    let peers = Peers::bind(
+        raw.listen,
+        key,
+        chain.parts_of(0).network(),
+        to_engine,
+        Arc::default(),
+    )
+    .unwrap();
     tokio::spawn(peers.clone().serve());
     for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
         // The accepting end may close the connection before its `Hello` arrives.
-        let _ = Introduction { process, ..peers.own.clone() }.dial(&connection).await;
+        let _ = Introduction {
+            process,
+            ..peers.own.clone()
+        }
+        .dial(&connection)
+        .await;
         connection.closed().await;
-        assert_eq!(matches!(heard.votes.try_recv(), Ok((PeerEvent::OwnKey(_), _))), is_second);
+        assert_eq!(
+            matches!(heard.votes.try_recv(), Ok((PeerEvent::OwnKey(_), _))),
+            is_second
+        );
     }
 }

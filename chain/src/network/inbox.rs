@@ -21,10 +21,25 @@ pub(crate) struct Queues<T> {
 
 /// Creates the queues, and returns their sending and receiving ends.
 pub(crate) fn queues() -> (Queues<Sender<Inbound>>, Queues<Receiver<Inbound>>) {
-    let [votes, batches, followers] =
-        [VOTE_INBOX_CAPACITY, BATCH_INBOX_CAPACITY, FOLLOWER_INBOX_CAPACITY].map(channel);
-    let senders = Queues { votes: votes.0, batches: batches.0, followers: followers.0 };
-    (senders, Queues { votes: votes.1, batches: batches.1, followers: followers.1 })
+    let [votes, batches, followers] = [
+        VOTE_INBOX_CAPACITY,
+        BATCH_INBOX_CAPACITY,
+        FOLLOWER_INBOX_CAPACITY,
+    ]
+    .map(channel);
+    let senders = Queues {
+        votes: votes.0,
+        batches: batches.0,
+        followers: followers.0,
+    };
+    (
+        senders,
+        Queues {
+            votes: votes.1,
+            batches: batches.1,
+            followers: followers.1,
+        },
+    )
 }
 
 /// An event from a peer, with the permit for the memory that it occupies. The engine releases the permit by

@@ -58,10 +58,17 @@ impl Peers {
         let is_member = self.is_member(&key);
         let visitor = (!is_member).then(|| {
             let link = Arc::new(self.new_link(key, FOLLOWER_QUEUE_BYTES));
-            let reached = PeerLink { link: link.clone(), addresses: None, task: None };
+            let reached = PeerLink {
+                link: link.clone(),
+                addresses: None,
+                task: None,
+            };
             let mut links = lock(&self.links);
             // Replace the link of any older connection from this follower, which may be dead.
-            if links.get(&key).is_none_or(|known| known.addresses.is_none()) {
+            if links
+                .get(&key)
+                .is_none_or(|known| known.addresses.is_none())
+            {
                 links.insert(key, reached);
             }
             link
@@ -82,7 +89,10 @@ impl Peers {
         }
         if let Some(link) = visitor {
             let mut links = lock(&self.links);
-            if links.get(&key).is_some_and(|reached| Arc::ptr_eq(&reached.link, &link)) {
+            if links
+                .get(&key)
+                .is_some_and(|reached| Arc::ptr_eq(&reached.link, &link))
+            {
                 links.remove(&key);
             }
         }
@@ -100,7 +110,10 @@ impl Peers {
         connection: &Connection,
         (from, share): (PublicKey, &Share),
     ) {
-        let (mut tasks, turn) = (tokio::task::JoinSet::new(), Arc::new(tokio::sync::Mutex::new(())));
+        let (mut tasks, turn) = (
+            tokio::task::JoinSet::new(),
+            Arc::new(tokio::sync::Mutex::new(())),
+        );
         let address = source(connection.remote_address().ip());
         loop {
             let (this, turn, share) = (self.clone(), turn.clone(), share.clone());
@@ -158,7 +171,11 @@ impl Peers {
                 Class::Batches => &self.heard.batches,
             };
             let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
-            let waiting = room.clone().acquire_many_owned(length).await.map_err(|e| e.to_string())?;
+            let waiting = room
+                .clone()
+                .acquire_many_owned(length)
+                .await
+                .map_err(|e| e.to_string())?;
             let heard = match self.check_on_worker((from, class, &share), bytes).await {
                 Ok(heard) => heard,
                 Err(why) => {
@@ -225,14 +242,19 @@ fn check(
         // A block must fit in the block log, whichever validators built its batches.
         let max = handles.rules.max_batch_bytes();
         if batch.payload.len() > max {
-            return Err(format!("the batch has {} bytes, but the limit is {max}", batch.payload.len()));
+            return Err(format!(
+                "the batch has {} bytes, but the limit is {max}",
+                batch.payload.len()
+            ));
         }
         // A batch may arrive from several peers. If it is already stored, its transactions were verified
         // before.
         if !handles.batches.has(&digest) {
             let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
             let mut checked = check_each(&handles.ledger.chain, &transactions).into_iter();
-            checked.try_for_each(|found| found.map(|_| ())).map_err(|e| e.to_string())?;
+            checked
+                .try_for_each(|found| found.map(|_| ()))
+                .map_err(|e| e.to_string())?;
         }
     }
     Ok(PeerEvent::Message(Box::new(verified)))
@@ -249,16 +271,24 @@ mod tests {
 
     /// The low 16 bytes of the Ed25519 group order. Lax verifiers still accept a signature after the order is
     /// added to its scalar.
-    const ORDER: [u8; 16] =
-        [0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58, 0xd6, 0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde, 0x14];
+    const ORDER: [u8; 16] = [
+        0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58, 0xd6, 0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde,
+        0x14,
+    ];
 
     /// Block execution does not verify signatures, so a bad one must be rejected here.
     #[test]
     fn a_batch_with_one_bad_transaction_is_refused() {
         let chain = Chain::new(4);
         let (handles, id) = (chain.parts_of(0).network(), chain.genesis.id());
-        let (peer, user) = (KeyFile::load(&chain.configs[1].raw.key).unwrap(), KeyFile::generate().unwrap());
-        let body = || wmall_ledger::Body { module: 2, payload: vec![1] };
+        let (peer, user) = (
+            KeyFile::load(&chain.configs[1].raw.key).unwrap(),
+            KeyFile::generate().unwrap(),
+        );
+        let body = || wmall_ledger::Body {
+            module: 2,
+            payload: vec![1],
+        };
         let sign = |nonce| user.sign(Unsigned::new(&id, user.account(), nonce, 1 << 60, body()));
         let heard = |payload: Vec<u8>| {
             let batch = Batch::sign(&id, peer.public(), payload, &peer.signer());
@@ -279,7 +309,10 @@ mod tests {
         let malleated = with(&|t| {
             let (mut carry, second) = (0, &mut t.signatures[0].signature[32..]);
             for (at, byte) in second.iter_mut().enumerate() {
-                let order = ORDER.get(at).copied().unwrap_or(if at == 31 { 0x10 } else { 0 });
+                let order = ORDER
+                    .get(at)
+                    .copied()
+                    .unwrap_or(if at == 31 { 0x10 } else { 0 });
                 let sum = u16::from(*byte) + u16::from(order) + carry;
                 (*byte, carry) = (sum as u8, sum >> 8);
             }

@@ -51,7 +51,10 @@ impl Link {
         max_bytes: usize,
     ) -> Self {
         let (batches, added, refused_as_twin) = Default::default();
-        let (votes, connection) = (Mutex::new(VoteQueue::new(max_bytes)), watch::Sender::new(None));
+        let (votes, connection) = (
+            Mutex::new(VoteQueue::new(max_bytes)),
+            watch::Sender::new(None),
+        );
 
         Self {
             key,
@@ -134,7 +137,9 @@ impl Link {
     }
 
     fn record_end(&self, connection: &Connection) {
-        let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else { return };
+        let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else {
+            return;
+        };
         if closed.error_code == TWIN {
             self.refused_as_twin.notify_one();
         } else if closed.error_code == NOT_ALLOWED {
@@ -144,10 +149,17 @@ impl Link {
         }
     }
 
-    async fn dial(&self, socket: &Socket, address: &str, own: &Introduction) -> Result<Connection, String> {
+    async fn dial(
+        &self,
+        socket: &Socket,
+        address: &str,
+        own: &Introduction,
+    ) -> Result<Connection, String> {
         let _frame = Frame::enter("dialling");
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
-        let resolved = resolving.map_err(|_| "name resolution timed out")?.map_err(|e| e.to_string())?;
+        let resolved = resolving
+            .map_err(|_| "name resolution timed out")?
+            .map_err(|e| e.to_string())?;
         let mut last = format!("{address} does not resolve to an IP address");
         for at in Vec::from_iter(resolved) {
             let connecting = match socket.connect(at) {
@@ -159,7 +171,10 @@ impl Link {
             };
             let connected = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
                 Ok(Ok(connection)) => {
-                    let peer = own.dial(&connection).await.inspect_err(|_| self.record_end(&connection));
+                    let peer = own
+                        .dial(&connection)
+                        .await
+                        .inspect_err(|_| self.record_end(&connection));
                     peer.map(|peer| (connection, peer))
                 }
                 Ok(Err(error)) => Err(error.to_string()),
@@ -189,7 +204,9 @@ impl Link {
     }
 
     async fn drain(&self, class: Class, connection: &Connection) {
-        let Ok(mut stream) = connection.open_uni().await else { return };
+        let Ok(mut stream) = connection.open_uni().await else {
+            return;
+        };
         if stream.write_all(&[class as u8]).await.is_err() {
             return;
         }

@@ -25,11 +25,15 @@ pub(crate) fn end(directory: &Path) -> BTreeSet<&'static str> {
 /// Corrupts a response if the validator is set to lie and has not corrupted one of this kind yet.
 pub(super) fn corrupt_response(directory: &Path, mut response: Response) -> Response {
     let mut liars = lock(&LIARS);
-    let Some(told) = liars.get_mut(directory) else { return response };
+    let Some(told) = liars.get_mut(directory) else {
+        return response;
+    };
     match &mut response {
         Response::Checkpoint(checkpoint) if told.insert("checkpoint") => checkpoint.leaves += 1,
         Response::Blocks(blocks, _) if told.insert("blocks") => blocks[0].proposed_ms += 1,
-        Response::Snapshot(snapshot) if told.insert("snapshot") => snapshot.index.parts[0].root.0[0] ^= 1,
+        Response::Snapshot(snapshot) if told.insert("snapshot") => {
+            snapshot.index.parts[0].root.0[0] ^= 1
+        }
         Response::File(bytes) if !bytes.is_empty() && told.insert("file") => bytes[0] ^= 1,
         _ => {}
     }

@@ -61,7 +61,13 @@ pub(crate) use self::vote_queue::Outgoing;
 pub(crate) use self::wire::{MAX_SUBMITTED, Request, Response};
 
 /// Limits on incoming connections that have not completed the handshake, in total and per source address.
-const HANDSHAKE_LIMITS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
+const HANDSHAKE_LIMITS: Bounds = Bounds {
+    room: 256,
+    most: 128,
+    kept: 64,
+    first: 16,
+    reserve: 0,
+};
 /// How long a request to or from a peer may make no progress.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -121,9 +127,18 @@ impl Peers {
         followers: Arc<Followers>,
     ) -> Result<Arc<Self>, String> {
         let socket = Socket::bind(address)?;
-        let peers = handles.rules.sets().iter().last().map_or(0, |set| set.keys().len().saturating_sub(1));
+        let peers = handles
+            .rules
+            .sets()
+            .iter()
+            .last()
+            .map_or(0, |set| set.keys().len().saturating_sub(1));
         socket.set_window(budget::window(peers));
-        let own = Introduction { chain: handles.ledger.chain, key, process: wmall_runtime::random::bytes() };
+        let own = Introduction {
+            chain: handles.ledger.chain,
+            key,
+            process: wmall_runtime::random::bytes(),
+        };
         Ok(Arc::new(Self {
             handles,
             own,
@@ -146,7 +161,10 @@ impl Peers {
         self.socket.set_window(budget::window(peers));
         let mut links = lock(&self.links);
         links.retain(|key, reached| {
-            let now = members.iter().find(|(member, _)| member == key).map(|(_, addresses)| addresses);
+            let now = members
+                .iter()
+                .find(|(member, _)| member == key)
+                .map(|(_, addresses)| addresses);
             reached.addresses.as_ref() == now
         });
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
@@ -161,7 +179,11 @@ impl Peers {
                         this.read_outgoing_connection(&dialing)
                     );
                 });
-                PeerLink { link, addresses: Some(addresses.clone()), task: Some(task) }
+                PeerLink {
+                    link,
+                    addresses: Some(addresses.clone()),
+                    task: Some(task),
+                }
             });
         }
         drop(links);
@@ -174,7 +196,11 @@ impl Peers {
         loop {
             link.refused_as_twin.notified().await;
             // A send fails only if the engine has stopped.
-            let _ = self.heard.votes.send((PeerEvent::Twin(link.key), None)).await;
+            let _ = self
+                .heard
+                .votes
+                .send((PeerEvent::Twin(link.key), None))
+                .await;
         }
     }
 
@@ -204,8 +230,17 @@ impl Peers {
 
     /// Returns the name, length and capacity of each queue to the engine.
     pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 3] {
-        let Queues { votes, batches, followers } = &self.heard;
-        [("votes", votes), ("batches", batches), ("followers", followers)].map(|(name, queue)| {
+        let Queues {
+            votes,
+            batches,
+            followers,
+        } = &self.heard;
+        [
+            ("votes", votes),
+            ("batches", batches),
+            ("followers", followers),
+        ]
+        .map(|(name, queue)| {
             let (max, left) = (queue.max_capacity() as u64, queue.capacity() as u64);
             (name, max - left, max)
         })
@@ -224,25 +259,44 @@ impl Peers {
         let view = |reached: &PeerLink| LinkView {
             key: Hex(reached.link.key),
             age_ms: reached.link.created.elapsed().as_millis() as u64,
-            path: reached.link.connection().as_ref().map(wmall_transport::path_of),
+            path: reached
+                .link
+                .connection()
+                .as_ref()
+                .map(wmall_transport::path_of),
         };
-        lock(&self.links).values().filter(|reached| reached.addresses.is_some()).map(view).collect()
+        lock(&self.links)
+            .values()
+            .filter(|reached| reached.addresses.is_some())
+            .map(view)
+            .collect()
     }
 
     /// Returns the keys of the connected followers.
     pub(crate) fn connected_followers(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
-        links.values().filter(|reached| reached.addresses.is_none()).map(|reached| reached.link.key).collect()
+        links
+            .values()
+            .filter(|reached| reached.addresses.is_none())
+            .map(|reached| reached.link.key)
+            .collect()
     }
 
     fn new_link(&self, key: PublicKey, queue_bytes: usize) -> Link {
-        Link::new(key, (self.handles.batches.clone(), self.handles.workers.clone()), queue_bytes)
+        Link::new(
+            key,
+            (self.handles.batches.clone(), self.handles.workers.clone()),
+            queue_bytes,
+        )
     }
 
     fn each_link(&self, to: To, mut with: impl FnMut(&Link)) {
         let links = lock(&self.links);
         match to {
-            To::One(key) => links.get(&key).iter().for_each(|reached| with(&reached.link)),
+            To::One(key) => links
+                .get(&key)
+                .iter()
+                .for_each(|reached| with(&reached.link)),
             To::All => {
                 let members = links.values().filter(|reached| reached.addresses.is_some());
                 members.for_each(|reached| with(&reached.link));
@@ -276,24 +330,38 @@ impl Peers {
     }
 
     /// Sends a request to a connected peer and waits for the response.
-    pub(crate) async fn ask(&self, peer: &PublicKey, request: &Request) -> Result<Response, String> {
-        let connection = lock(&self.links).get(peer).and_then(|reached| reached.link.connection());
+    pub(crate) async fn ask(
+        &self,
+        peer: &PublicKey,
+        request: &Request,
+    ) -> Result<Response, String> {
+        let connection = lock(&self.links)
+            .get(peer)
+            .and_then(|reached| reached.link.connection());
         let connection = connection.ok_or("not connected")?;
         let asked = async {
             let stream = connection.open_bi().await.map_err(|e| e.to_string())?;
             ask(stream, request).await.map_err(|e| e.to_string())
         };
-        progress::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| "the request timed out")?
+        progress::timeout(REQUEST_TIMEOUT, asked)
+            .await
+            .map_err(|_| "the request timed out")?
     }
 
     /// Accepts and serves incoming connections until the endpoint is closed.
     pub(crate) async fn serve(self: Arc<Self>) {
         while let Some(incoming) = self.socket.udp.main.accept().await {
-            let Some((incoming, introducing)) = admit(incoming, &self.introductions) else { continue };
+            let Some((incoming, introducing)) = admit(incoming, &self.introductions) else {
+                continue;
+            };
             let this = self.clone();
             tokio::spawn(async move {
-                let Ok(connecting) = this.socket.accept(incoming) else { return };
-                let Ok(connection) = connecting.await else { return };
+                let Ok(connecting) = this.socket.accept(incoming) else {
+                    return;
+                };
+                let Ok(connection) = connecting.await else {
+                    return;
+                };
                 let introduced = this.own.accept(&connection).await;
                 drop(introducing);
                 match introduced {
@@ -319,7 +387,9 @@ impl Peers {
 
     /// Whether the peer is a validator of the current epoch, which this node dials.
     fn is_member(&self, key: &PublicKey) -> bool {
-        lock(&self.links).get(key).is_some_and(|reached| reached.addresses.is_some())
+        lock(&self.links)
+            .get(key)
+            .is_some_and(|reached| reached.addresses.is_some())
     }
 
     /// Waits until a peer joins or leaves the set of dialled validators.
@@ -329,6 +399,10 @@ impl Peers {
     }
 
     fn has_seat(&self, key: &PublicKey) -> bool {
-        self.handles.rules.sets().iter().any(|set| set.seat_of(key).is_some())
+        self.handles
+            .rules
+            .sets()
+            .iter()
+            .any(|set| set.seat_of(key).is_some())
     }
 }

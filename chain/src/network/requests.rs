@@ -34,9 +34,12 @@ impl Peers {
             }
             // Votes and batches have priority over blocks and snapshots.
             let _ = send.set_priority(RESPONSE_PRIORITY);
-            self.make_response(request, (!self.is_member(from)).then_some(address)).await
+            self.make_response(request, (!self.is_member(from)).then_some(address))
+                .await
         };
-        let Ok(Some(bytes)) = tokio::time::timeout(REQUEST_TIMEOUT, making).await else { return };
+        let Ok(Some(bytes)) = tokio::time::timeout(REQUEST_TIMEOUT, making).await else {
+            return;
+        };
         // quinn does not show how much of a stream is acknowledged, so allow for the slowest accepted rate.
         let limit = REQUEST_TIMEOUT * bytes.len().div_ceil(PROGRESS_BYTES) as u32;
         let sending = async {
@@ -63,11 +66,19 @@ impl Peers {
             encode(&response)
         };
         let workers = &self.handles.workers;
-        let pool = if follower.is_some() && !is_long { &workers.followers } else { &workers.reads };
+        let pool = if follower.is_some() && !is_long {
+            &workers.followers
+        } else {
+            &workers.reads
+        };
         let response = async { pool.run(make).await.ok() };
         match follower {
             Some(_) if has_transactions => self.follower_limits.check(response).await,
-            Some(address) if is_long => self.follower_limits.pace((address, REQUEST_TIMEOUT), response).await,
+            Some(address) if is_long => {
+                self.follower_limits
+                    .pace((address, REQUEST_TIMEOUT), response)
+                    .await
+            }
             _ => response.await,
         }
     }

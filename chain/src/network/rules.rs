@@ -29,7 +29,10 @@ impl MessageRules {
 
     /// Returns the validator sets of the known epochs.
     pub(crate) fn sets(&self) -> Arc<ValidatorSets> {
-        self.sets.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.sets
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     pub(crate) fn set_sets(&self, sets: ValidatorSets) {

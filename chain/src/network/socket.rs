@@ -28,7 +28,12 @@ impl Socket {
         let (server, client) = tls::configs()?;
         let udp = Arc::new(Sockets::open(address).map_err(|e| e.to_string())?);
         udp.serve(server.clone());
-        Ok(Self { udp, server, client, window: Arc::new(AtomicU32::new(MAX_WINDOW)) })
+        Ok(Self {
+            udp,
+            server,
+            client,
+            window: Arc::new(AtomicU32::new(MAX_WINDOW)),
+        })
     }
 
     pub(super) fn window(&self) -> u32 {
@@ -51,13 +56,21 @@ impl Socket {
         let mut config = self.client.clone();
         config.transport_config(self.transport(peer.ip(), self.window(), MAX_WINDOW));
         let endpoint = self.udp.for_peer(peer.ip()).map_err(|e| e.to_string())?;
-        endpoint.connect_with(config, peer, tls::SERVER_NAME).map_err(|e| e.to_string())
+        endpoint
+            .connect_with(config, peer, tls::SERVER_NAME)
+            .map_err(|e| e.to_string())
     }
 
     /// Accepts an incoming connection.
     pub(super) fn accept(&self, incoming: Incoming) -> Result<Connecting, String> {
         let mut config = self.server.clone();
-        config.transport_config(self.transport(incoming.remote_address().ip(), MAX_WINDOW, self.window()));
-        incoming.accept_with(Arc::new(config)).map_err(|e| e.to_string())
+        config.transport_config(self.transport(
+            incoming.remote_address().ip(),
+            MAX_WINDOW,
+            self.window(),
+        ));
+        incoming
+            .accept_with(Arc::new(config))
+            .map_err(|e| e.to_string())
     }
 }

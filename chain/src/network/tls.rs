@@ -59,7 +59,9 @@ impl ServerCertVerifier for Any {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
+        default_provider()
+            .signature_verification_algorithms
+            .supported_schemes()
     }
 }
 
@@ -89,15 +91,23 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let provider = Arc::new(default_provider());
     let tls13 = &[&rustls::version::TLS13];
     let server = rustls::ServerConfig::builder_with_provider(provider.clone());
-    let server = server.with_protocol_versions(tls13).map_err(text)?.with_no_client_auth();
-    let mut server = server.with_single_cert(vec![own.cert.der().clone()], key.into()).map_err(text)?;
+    let server = server
+        .with_protocol_versions(tls13)
+        .map_err(text)?
+        .with_no_client_auth();
+    let mut server = server
+        .with_single_cert(vec![own.cert.der().clone()], key.into())
+        .map_err(text)?;
     server.alpn_protocols = vec![ALPN.to_vec()];
     let client = rustls::ClientConfig::builder_with_provider(provider);
     let client = client.with_protocol_versions(tls13).map_err(text)?;
-    let client = client.dangerous().with_custom_certificate_verifier(Arc::new(Any));
+    let client = client
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Any));
     let mut client = client.with_no_client_auth();
     client.alpn_protocols = vec![ALPN.to_vec()];
-    let mut server = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
+    let mut server =
+        ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
     server.transport_config(Arc::new(transport(MAX_WINDOW, MAX_WINDOW)));
     let client = QuicClientConfig::try_from(client).map_err(text)?;
     Ok((server, ClientConfig::new(Arc::new(client))))

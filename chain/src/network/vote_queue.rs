@@ -39,8 +39,13 @@ pub(crate) struct Outgoing {
 
 impl Outgoing {
     fn new(bytes: Vec<u8>, kind: Option<Kind>) -> Self {
-        let name = kind.filter(|_| bytes.len() > MAX_SMALL_MESSAGE).map(|kind| (kind, blake3::hash(&bytes)));
-        Self { bytes: bytes.into(), name }
+        let name = kind
+            .filter(|_| bytes.len() > MAX_SMALL_MESSAGE)
+            .map(|kind| (kind, blake3::hash(&bytes)));
+        Self {
+            bytes: bytes.into(),
+            name,
+        }
     }
 
     fn kind(&self) -> Option<Kind> {
@@ -79,17 +84,30 @@ pub(super) struct VoteQueue {
 
 impl VoteQueue {
     pub(super) fn new(max_bytes: usize) -> Self {
-        Self { messages: VecDeque::new(), bytes: 0, max_bytes, sent: BTreeMap::new() }
+        Self {
+            messages: VecDeque::new(),
+            bytes: 0,
+            max_bytes,
+            sent: BTreeMap::new(),
+        }
     }
 
     /// Queues a message, unless it is large and an identical one is in flight.
     pub(super) fn push(&mut self, message: Outgoing, now: Instant) {
-        if self.sent_before(&message).is_some_and(|sent| now < sent.at + sent.hold) {
+        if self
+            .sent_before(&message)
+            .is_some_and(|sent| now < sent.at + sent.hold)
+        {
             return;
         }
         self.bytes += message.bytes.len();
         let kind = message.kind();
-        match kind.and_then(|_| self.messages.iter_mut().rev().find(|waiting| waiting.kind() == kind)) {
+        match kind.and_then(|_| {
+            self.messages
+                .iter_mut()
+                .rev()
+                .find(|waiting| waiting.kind() == kind)
+        }) {
             Some(former) => self.bytes -= std::mem::replace(former, message).bytes.len(),
             None => self.messages.push_back(message),
         }
@@ -102,8 +120,17 @@ impl VoteQueue {
     pub(super) fn pop(&mut self, now: Instant) -> Option<Bytes> {
         let message = self.take_oldest()?;
         if let Some((kind, hash)) = message.name {
-            let hold = self.sent_before(&message).map_or(FIRST_HOLD, |sent| LONGEST_HOLD.min(2 * sent.hold));
-            self.sent.insert(kind, Sent { hash, at: now, hold });
+            let hold = self
+                .sent_before(&message)
+                .map_or(FIRST_HOLD, |sent| LONGEST_HOLD.min(2 * sent.hold));
+            self.sent.insert(
+                kind,
+                Sent {
+                    hash,
+                    at: now,
+                    hold,
+                },
+            );
         }
         Some(message.bytes)
     }
@@ -119,7 +146,9 @@ impl VoteQueue {
     }
 
     fn take_oldest(&mut self) -> Option<Outgoing> {
-        self.messages.pop_front().inspect(|message| self.bytes -= message.bytes.len())
+        self.messages
+            .pop_front()
+            .inspect(|message| self.bytes -= message.bytes.len())
     }
 }
 
@@ -128,7 +157,10 @@ mod tests {
     use super::*;
 
     fn long(byte: u8, kind: Kind) -> Outgoing {
-        Outgoing::new(vec![byte; MAX_SMALL_MESSAGE + usize::from(byte)], Some(kind))
+        Outgoing::new(
+            vec![byte; MAX_SMALL_MESSAGE + usize::from(byte)],
+            Some(kind),
+        )
     }
 
     fn plain(byte: u8, length: usize) -> Outgoing {
@@ -137,8 +169,12 @@ mod tests {
 
     /// Pushes these messages, drains the queue, and returns the first byte of each message that came out.
     fn sent(queue: &mut VoteQueue, messages: &[Outgoing], now: Instant) -> Vec<u8> {
-        messages.iter().for_each(|message| queue.push(message.clone(), now));
-        let sent = std::iter::from_fn(|| queue.pop(now)).map(|bytes| bytes[0]).collect();
+        messages
+            .iter()
+            .for_each(|message| queue.push(message.clone(), now));
+        let sent = std::iter::from_fn(|| queue.pop(now))
+            .map(|bytes| bytes[0])
+            .collect();
         assert_eq!(queue.bytes, 0);
         sent
     }
@@ -146,8 +182,22 @@ mod tests {
     #[test]
     fn a_slow_peer_gets_the_newest_long_message_of_each_kind_and_every_vote() {
         let pqc = |byte| long(byte, Kind::Pqc);
-        let messages = [plain(1, 5), pqc(2), plain(3, 5), long(4, Kind::NewView), pqc(5), pqc(6)];
-        assert_eq!(sent(&mut VoteQueue::new(3 * MAX_SMALL_MESSAGE), &messages, Instant::now()), [1, 6, 3, 4]);
+        let messages = [
+            plain(1, 5),
+            pqc(2),
+            plain(3, 5),
+            long(4, Kind::NewView),
+            pqc(5),
+            pqc(6),
+        ];
+        assert_eq!(
+            sent(
+                &mut VoteQueue::new(3 * MAX_SMALL_MESSAGE),
+                &messages,
+                Instant::now()
+            ),
+            [1, 6, 3, 4]
+        );
     }
 
     #[test]
@@ -159,7 +209,11 @@ mod tests {
         assert_eq!((0..8).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 5, 7]);
         assert_eq!(sent(&mut queue, &wish(2), at(7)), [2]);
         queue.forget_sent();
-        assert_eq!(sent(&mut queue, &wish(2), at(7)), [2], "a new connection has brought nothing yet");
+        assert_eq!(
+            sent(&mut queue, &wish(2), at(7)),
+            [2],
+            "a new connection has brought nothing yet"
+        );
         let short = Outgoing::new(vec![3; MAX_SMALL_MESSAGE], Some(Kind::ViewChange));
         assert_eq!(sent(&mut queue, &[short.clone(), short], at(7)), [3, 3]);
     }
@@ -167,7 +221,10 @@ mod tests {
     #[test]
     fn the_oldest_go_from_a_full_queue_and_one_message_always_fits() {
         let (mut queue, now) = (VoteQueue::new(10), Instant::now());
-        assert_eq!(sent(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now), [2, 3]);
+        assert_eq!(
+            sent(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now),
+            [2, 3]
+        );
         assert_eq!(sent(&mut queue, &[plain(1, 5), plain(2, 99)], now), [2]);
     }
 }

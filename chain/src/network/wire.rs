@@ -110,27 +110,41 @@ pub(super) enum FrameError {
 }
 
 /// Writes a frame without copying its bytes.
-pub(super) async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Result<(), FrameError> {
+pub(super) async fn write_frame(
+    stream: &mut SendStream,
+    bytes: impl Into<Bytes>,
+) -> Result<(), FrameError> {
     let bytes = bytes.into();
     let length = u32::try_from(bytes.len()).map_err(|e| FrameError::Malformed(e.to_string()))?;
     let mut parts = [Bytes::copy_from_slice(&length.to_le_bytes()), bytes];
-    stream.write_all_chunks(&mut parts).await.map_err(|_| FrameError::Ended)
+    stream
+        .write_all_chunks(&mut parts)
+        .await
+        .map_err(|_| FrameError::Ended)
 }
 
 /// Reads a frame of at most `max` bytes. Beyond [`INITIAL_FRAME_CAPACITY`], memory is allocated as data arrives, not from
 /// the declared length.
 pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Vec<u8>, FrameError> {
     let mut length = [0u8; 4];
-    stream.read_exact(&mut length).await.map_err(|_| FrameError::Ended)?;
+    stream
+        .read_exact(&mut length)
+        .await
+        .map_err(|_| FrameError::Ended)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > max {
-        return Err(FrameError::Malformed(format!("it has {length} bytes, but the limit is {max}")));
+        return Err(FrameError::Malformed(format!(
+            "it has {length} bytes, but the limit is {max}"
+        )));
     }
     let mut bytes = Vec::with_capacity(length.min(INITIAL_FRAME_CAPACITY));
     let mut reported = 0;
     while bytes.len() < length {
         let left = length - bytes.len();
-        let chunk = stream.read_chunk(left, true).await.map_err(|_| FrameError::Ended)?;
+        let chunk = stream
+            .read_chunk(left, true)
+            .await
+            .map_err(|_| FrameError::Ended)?;
         bytes.extend_from_slice(&chunk.ok_or(FrameError::Ended)?.bytes);
         if bytes.len() - reported >= PROGRESS_BYTES {
             reported = bytes.len();

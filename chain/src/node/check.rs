@@ -33,17 +33,25 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     // `validator init` creates a missing key.
     if is_initialised || raw.key.exists() {
         let key = KeyFile::load(&raw.key)?;
-        is_initialised.then(|| InitRecord::read(&raw.data_dir, &key, &genesis.id())).transpose()?;
+        is_initialised
+            .then(|| InitRecord::read(&raw.data_dir, &key, &genesis.id()))
+            .transpose()?;
     }
     Ok(is_initialised)
 }
 
 /// Loads the client configuration for the archive's store. It must be set if and only if the chain has an
 /// archive.
-pub(crate) fn archive_store(config: &Config, genesis: &Genesis) -> Result<Option<ClientConfig>, RunError> {
+pub(crate) fn archive_store(
+    config: &Config,
+    genesis: &Genesis,
+) -> Result<Option<ClientConfig>, RunError> {
     match (&genesis.archive, &config.raw.archive) {
         (Some(_), None) => Err(RunError::NoStore),
         (None, Some(_)) => Err(RunError::NoArchive),
-        (_, path) => Ok(path.as_deref().map(ClientConfig::load_for_store).transpose()?),
+        (_, path) => Ok(path
+            .as_deref()
+            .map(ClientConfig::load_for_store)
+            .transpose()?),
     }
 }

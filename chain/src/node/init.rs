@@ -62,7 +62,10 @@ pub(crate) struct InitRecord {
 }
 
 fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
-    |source| InitError::Io { path: path.display().to_string(), source }
+    |source| InitError::Io {
+        path: path.display().to_string(),
+        source,
+    }
 }
 
 /// Creates the validator's data directory, and its key if there is none. Returns the public key.
@@ -81,10 +84,21 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
         KeyFile::load(key_path)?
     };
     move_vote_log_aside(directory).map_err(at(directory))?;
-    let was_closed =
-        || Some(serde_json::from_slice::<InitRecord>(&fs::read(directory.join(BORN)).ok()?).ok()?.closed);
+    let was_closed = || {
+        Some(
+            serde_json::from_slice::<InitRecord>(&fs::read(directory.join(BORN)).ok()?)
+                .ok()?
+                .closed,
+        )
+    };
     let closed = (fresh && config.raw.followers.is_none()) || was_closed() == Some(true);
-    let born = InitRecord { version: 1, key: Hex(key.public()), chain: None, fresh, closed };
+    let born = InitRecord {
+        version: 1,
+        key: Hex(key.public()),
+        chain: None,
+        fresh,
+        closed,
+    };
     born.write(directory).map_err(at(directory))?;
     Ok(born.key)
 }
@@ -114,8 +128,9 @@ impl InitRecord {
     /// Reads a data directory's identity record. Fails if it belongs to another key or chain.
     pub(crate) fn read(directory: &Path, key: &KeyFile, chain: &ChainId) -> Result<Self, RunError> {
         let shown = directory.display();
-        let text = fs::read(directory.join(BORN))
-            .map_err(|e| RunError::Folders(format!("{shown} is not a validator's data directory: {e}")))?;
+        let text = fs::read(directory.join(BORN)).map_err(|e| {
+            RunError::Folders(format!("{shown} is not a validator's data directory: {e}"))
+        })?;
         let born: Self = serde_json::from_slice(&text)
             .map_err(|e| RunError::Folders(format!("cannot parse {shown}/{BORN}: {e}")))?;
         if born.key != Hex(key.public()) {

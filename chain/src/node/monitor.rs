@@ -26,7 +26,11 @@ pub(crate) async fn monitor(api: Api) {
         let is_waiting = api.wants_block() && !is_full && status.seat.is_some();
         api.set_stalled(is_waiting && status.height == height);
         height = status.height;
-        halted_checks = if halt_cause(&status).is_some() { halted_checks.saturating_add(1) } else { 0 };
+        halted_checks = if halt_cause(&status).is_some() {
+            halted_checks.saturating_add(1)
+        } else {
+            0
+        };
         for (problem, details) in problems(&status, halted_checks > GRACE_CHECKS) {
             match details {
                 Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
@@ -37,7 +41,13 @@ pub(crate) async fn monitor(api: Api) {
     }
 }
 
-fn halt_cause(status @ StatusView { connected, validators, .. }: &StatusView) -> Option<String> {
+fn halt_cause(
+    status @ StatusView {
+        connected,
+        validators,
+        ..
+    }: &StatusView,
+) -> Option<String> {
     let quorum = status.quorum();
     if *connected < quorum {
         return Some(format!(
@@ -48,22 +58,45 @@ fn halt_cause(status @ StatusView { connected, validators, .. }: &StatusView) ->
 }
 
 fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
-    let stall =
-        || status.is_stalled().then(|| format!("no new block since block {} for 30 s", status.height));
+    let stall = || {
+        status
+            .is_stalled()
+            .then(|| format!("no new block since block {} for 30 s", status.height))
+    };
     let halt = halt_cause(status).filter(|_| is_lasting).or_else(stall);
     let free = |is: fn(&wmall_chain_api::DiskView) -> bool| {
-        status.disk.filter(is).map(|disk| format!("{} MiB are free", disk.free_bytes >> 20))
+        status
+            .disk
+            .filter(is)
+            .map(|disk| format!("{} MiB are free", disk.free_bytes >> 20))
     };
     let archive = status.archive.clone().unwrap_or_default();
-    let ahead = status.is_chain_time_ahead().then(|| format!("by {} s", status.chain_time_ahead_ms / 1000));
-    let wait = status.rejoin.map(|rejoin| rejoin.wait_ms).filter(|wait_ms| *wait_ms > 0);
+    let ahead = status
+        .is_chain_time_ahead()
+        .then(|| format!("by {} s", status.chain_time_ahead_ms / 1000));
+    let wait = status
+        .rejoin
+        .map(|rejoin| rejoin.wait_ms)
+        .filter(|wait_ms| *wait_ms > 0);
     [
         ("the chain is halted", halt),
-        ("the disk is nearly full; transactions are rejected", free(|disk| disk.full)),
-        ("disk space is low; no snapshots are taken", free(|disk| disk.low)),
+        (
+            "the disk is nearly full; transactions are rejected",
+            free(|disk| disk.full),
+        ),
+        (
+            "disk space is low; no snapshots are taken",
+            free(|disk| disk.low),
+        ),
         ("the chain's time is ahead of the wall clock", ahead),
-        ("this validator waits for its turn to rejoin", wait.map(|ms| format!("{} s left", ms / 1000))),
+        (
+            "this validator waits for its turn to rejoin",
+            wait.map(|ms| format!("{} s left", ms / 1000)),
+        ),
         ("the archive has a gap", archive.gap),
-        ("the archive is too weak; blocks are not pruned", archive.weakness),
+        (
+            "the archive is too weak; blocks are not pruned",
+            archive.weakness,
+        ),
     ]
 }

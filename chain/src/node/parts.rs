@@ -34,7 +34,11 @@ pub(crate) struct Parts {
 
 impl Parts {
     pub(crate) fn extender(&self) -> Extender {
-        Extender { ledger: self.ledger.clone(), mempool: self.mempool.clone(), recent: self.recent.clone() }
+        Extender {
+            ledger: self.ledger.clone(),
+            mempool: self.mempool.clone(),
+            recent: self.recent.clone(),
+        }
     }
 
     pub(crate) fn network(&self) -> NetworkHandles {
@@ -54,7 +58,11 @@ impl Parts {
     }
 
     pub(crate) fn reader(&self, pruned: Option<Arc<dyn PrunedBlocks>>) -> BlockReader {
-        BlockReader { ledger: self.ledger.clone(), workers: self.workers.clone(), pruned }
+        BlockReader {
+            ledger: self.ledger.clone(),
+            workers: self.workers.clone(),
+            pruned,
+        }
     }
 
     pub(crate) fn archive_context(&self) -> ArchiveContext {

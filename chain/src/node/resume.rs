@@ -24,18 +24,31 @@ use crate::error::RunError;
 pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let directory = &config.raw.data_dir;
     let _lock = FolderLock::acquire(directory)?;
-    let (key, genesis) = (KeyFile::load(&config.raw.key)?, GenesisFiles::new(&config.raw.genesis).load()?);
-    let Opened { parts, mut votes, .. } = open(config, &real_disks(directory), &key, &genesis)?;
+    let (key, genesis) = (
+        KeyFile::load(&config.raw.key)?,
+        GenesisFiles::new(&config.raw.genesis).load()?,
+    );
+    let Opened {
+        parts, mut votes, ..
+    } = open(config, &real_disks(directory), &key, &genesis)?;
     if let Some(fork) = parts.ledger.fork() {
         return Err(RunError::Resume(format!("the chain has forked: {fork}")));
     }
     let last = votes.durable().low().0;
     if last != height {
-        return Err(RunError::Resume(format!("this validator's last final block is {last}, not {height}")));
+        return Err(RunError::Resume(format!(
+            "this validator's last final block is {last}, not {height}"
+        )));
     }
     let seats = Reader(&*parts.ledger.state()).seats()?;
-    let accepted = seats.next.filter(|_| seats.epoch == votes.durable().set.epoch());
-    let own = accepted.and_then(|next| next.rejoined.into_iter().find(|(who, _)| *who == key.public()));
+    let accepted = seats
+        .next
+        .filter(|_| seats.epoch == votes.durable().set.epoch());
+    let own = accepted.and_then(|next| {
+        next.rejoined
+            .into_iter()
+            .find(|(who, _)| *who == key.public())
+    });
     drop(parts);
     // The batches hold rejoin requests, which would stop their validators if they executed now.
     for name in ["batches", "transactions"] {
@@ -50,6 +63,8 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
         }
     }
     let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
-    synced.map_err(|error| RunError::Resume(format!("cannot sync {}: {error}", directory.display())))?;
+    synced.map_err(|error| {
+        RunError::Resume(format!("cannot sync {}: {error}", directory.display()))
+    })?;
     votes.discard_votes(own.map(|(_, nonce)| nonce))
 }

@@ -17,7 +17,9 @@ use super::ops::{ROLE, ValidatorOps};
 use super::parts::Parts;
 use super::snapshot::answers;
 use super::start::{Disks, Opened, open, real_disks};
-use crate::archive::{ArchiveReader, ArchiveSettings, Catalog, archive, archive_snapshots, outgrown};
+use crate::archive::{
+    ArchiveReader, ArchiveSettings, Catalog, archive, archive_snapshots, outgrown,
+};
 use crate::config::{Config, FollowersConfig};
 use crate::consensus::{Engine, EngineMetrics, EngineParts, Events, LocalEvent};
 use crate::error::RunError;
@@ -53,8 +55,12 @@ pub(crate) async fn run_on(
     let (own_key, settings) = (key.clone(), config.clone());
     // Opening may replay many blocks, so it runs on a blocking thread.
     let opened = crate::spawn::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
-    let Opened { parts, votes, config: parameters, is_closed } =
-        opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
+    let Opened {
+        parts,
+        votes,
+        config: parameters,
+        is_closed,
+    } = opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
     let _ = inside.send(Arc::downgrade(&parts));
 
     let ((own, own_events), (to_engine, heard)) = (mpsc::unbounded_channel(), queues());
@@ -69,7 +75,12 @@ pub(crate) async fn run_on(
     let executor = executor.map_err(|_| RunError::Ended("the executor"))?;
     let durable = votes.durable().clone();
     let archived = durable.archived;
-    let replica = Rbft::new(chain, parameters, (key.public(), Box::new(key.signer()) as Box<_>), durable)?;
+    let replica = Rbft::new(
+        chain,
+        parameters,
+        (key.public(), Box::new(key.signer()) as Box<_>),
+        durable,
+    )?;
     let (reader, catalog) = open_reader(&parts, rule.and(store.as_ref()))?;
 
     let metrics = Metrics::of_process(ROLE)?;
@@ -82,7 +93,10 @@ pub(crate) async fn run_on(
     let engine_metrics = EngineMetrics::new(&metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
     api.show(&telemetry);
-    telemetry.clone().serve(config.raw.ops.clone(), shutdown.clone()).await?;
+    telemetry
+        .clone()
+        .serve(config.raw.ops.clone(), shutdown.clone())
+        .await?;
     tracing::info!(%name, listen = %address, chain = %chain.0, "validator up");
     supervisor::ready();
     let serving = tokio::spawn(peers.clone().serve());
@@ -91,23 +105,30 @@ pub(crate) async fn run_on(
     let outgrown = outgrown(store.clone(), &name);
     // Without an archive, the closure drops `found`, which lets consensus start.
     let (found, newer_certificates) = oneshot::channel();
-    let recovery = rule.zip(store).zip(catalog).map(|((rule, store), catalog)| {
-        let (peers, clock, reader, index) =
-            (peers.clone(), parts.clock.clone(), reader.clone(), parts.index.clone());
-        let settings = ArchiveSettings {
-            rule,
-            time,
-            store,
-            peers,
-            clock,
-            reader,
-            index,
-            archived,
-            catalog,
-            newer_certificates: found,
-        };
-        start_archive(&parts, own.clone(), settings, &mut tasks)
-    });
+    let recovery = rule
+        .zip(store)
+        .zip(catalog)
+        .map(|((rule, store), catalog)| {
+            let (peers, clock, reader, index) = (
+                peers.clone(),
+                parts.clock.clone(),
+                reader.clone(),
+                parts.index.clone(),
+            );
+            let settings = ArchiveSettings {
+                rule,
+                time,
+                store,
+                peers,
+                clock,
+                reader,
+                index,
+                archived,
+                catalog,
+                newer_certificates: found,
+            };
+            start_archive(&parts, own.clone(), settings, &mut tasks)
+        });
     let engine = EngineParts {
         ledger: parts.ledger.clone(),
         batches: parts.batches.clone(),
@@ -126,7 +147,11 @@ pub(crate) async fn run_on(
         moved: config.raw.moved.clone(),
         metrics: engine_metrics,
     };
-    let events = Events { own: own_events, heard, newer_certificates };
+    let events = Events {
+        own: own_events,
+        heard,
+        newer_certificates,
+    };
     if let Some(index) = &parts.index {
         tasks.spawn(update_index(index.clone(), reader.clone()));
         tasks.spawn(refill_index(index.clone(), reader));
@@ -148,8 +173,15 @@ pub(crate) async fn run_on(
 
 /// Returns the follower policy. `is_closed` applies if the configuration has no `[followers]` section.
 fn followers(config: &Config, is_closed: bool, parts: &Parts) -> Arc<Followers> {
-    let unset = FollowersConfig { allow: Vec::new(), open: !is_closed };
-    let has_rpc_tokens = config.raw.rpc.as_ref().is_some_and(|rpc| rpc.access.is_some());
+    let unset = FollowersConfig {
+        allow: Vec::new(),
+        open: !is_closed,
+    };
+    let has_rpc_tokens = config
+        .raw
+        .rpc
+        .as_ref()
+        .is_some_and(|rpc| rpc.access.is_some());
     Followers::live(
         config.raw.followers.as_ref().unwrap_or(&unset),
         has_rpc_tokens,
@@ -162,10 +194,13 @@ fn open_reader(
     parts: &Parts,
     store: Option<&ClientConfig>,
 ) -> Result<(BlockReader, Option<Arc<Catalog>>), RunError> {
-    let Some(store) = store else { return Ok((parts.reader(None), None)) };
+    let Some(store) = store else {
+        return Ok((parts.reader(None), None));
+    };
     let catalog = Catalog::open(&parts.ledger.directory);
-    let catalog =
-        Arc::new(catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?);
+    let catalog = Arc::new(
+        catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?,
+    );
     let pruned = ArchiveReader::new(store.clone(), &parts.ledger, catalog.clone());
     Ok((parts.reader(Some(Arc::new(pruned))), Some(catalog)))
 }
@@ -180,7 +215,10 @@ fn start_archive(
     let recovery = Recovery::new((settings.rule, settings.store.clone()), &parts.ledger);
     // A send fails only if the engine has stopped.
     let notify = Arc::new(move |event| drop(own.send(LocalEvent::Archive(event))));
-    tasks.spawn(archive_snapshots(parts.archive_context(), settings.store.clone()));
+    tasks.spawn(archive_snapshots(
+        parts.archive_context(),
+        settings.store.clone(),
+    ));
     tasks.spawn(archive(parts.archive_context(), notify, settings));
     Arc::new(recovery)
 }

@@ -36,8 +36,14 @@ pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
 /// Takes the snapshot directly from the data directory of a stopped validator.
 fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
-    let (key, genesis) = (KeyFile::load(&config.raw.key)?, GenesisFiles::new(&config.raw.genesis).load()?);
-    let ledger = open(config, &real_disks(&config.raw.data_dir), &key, &genesis)?.parts.ledger.clone();
+    let (key, genesis) = (
+        KeyFile::load(&config.raw.key)?,
+        GenesisFiles::new(&config.raw.genesis).load()?,
+    );
+    let ledger = open(config, &real_disks(&config.raw.data_dir), &key, &genesis)?
+        .parts
+        .ledger
+        .clone();
     let none = || RunError::Snapshot("the chain has no certified checkpoint yet".into());
     let frozen = ledger.state().freeze()?.ok_or_else(none)?;
     let height = frozen.checkpoint.checkpoint.sequence;

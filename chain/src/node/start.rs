@@ -55,8 +55,15 @@ pub(crate) type Disks = Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk
 pub(crate) fn real_disks(directory: &Path) -> Disks {
     let directory = directory.to_path_buf();
     Arc::new(move |log| {
-        let reserve = if log == vote_log::DIRECTORY { 0 } else { vote_log::RESERVE_BYTES };
-        Ok(Arc::new(TimedDisk::new(RealDisk::open(directory.join(log))?.keeping_free(reserve), log)))
+        let reserve = if log == vote_log::DIRECTORY {
+            0
+        } else {
+            vote_log::RESERVE_BYTES
+        };
+        Ok(Arc::new(TimedDisk::new(
+            RealDisk::open(directory.join(log))?.keeping_free(reserve),
+            log,
+        )))
     })
 }
 
@@ -70,7 +77,11 @@ pub(crate) fn open(
     let disk = |log| disks(log).map_err(|e| log_error(log, e.into()));
     let (directory, chain) = (&config.raw.data_dir, genesis.id());
     let mut born = InitRecord::read(directory, key, &chain)?;
-    let keys = genesis.validators.iter().map(|validator| validator.key).collect();
+    let keys = genesis
+        .validators
+        .iter()
+        .map(|validator| validator.key)
+        .collect();
     let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
     let (mut votes, is_empty) = open_votes(directory, &disk, (&chain, &born), &first)?;
@@ -113,12 +124,18 @@ pub(crate) fn open(
     if let Some(snapshot) = snapshots.at(head.sequence)
         && !blocks.reaches(head.sequence)?
     {
-        snapshots.begin_log(&snapshot, &blocks).map_err(|e| RunError::Folders(e.to_string()))?;
+        snapshots
+            .begin_log(&snapshot, &blocks)
+            .map_err(|e| RunError::Folders(e.to_string()))?;
     }
     let durable = votes.durable();
     let parameters = Reader(&state).parameters()?;
     let max = config.raw.rpc.as_ref().map_or(0, |rpc| rpc.index_blocks);
-    let index = if max > 0 { Some(Arc::new(Index::open(directory, max)?)) } else { None };
+    let index = if max > 0 {
+        Some(Arc::new(Index::open(directory, max)?))
+    } else {
+        None
+    };
     let client = LightClient::new(genesis).map_err(wmall_ledger::BadGenesis::from);
     let client = client.map_err(wmall_chain_api::GenesisError::from)?;
     let origin = (wmall_ledger::encode(genesis), client, parameters.config());
@@ -130,7 +147,8 @@ pub(crate) fn open(
         snapshots,
         open_channel(config, &sections, &chain, key)?,
     );
-    let ledger = Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
+    let ledger =
+        Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
     let (consensus, clock) = (Arc::<ConsensusStatus>::default(), Arc::new(Clock::new()));
     let capacity = config.raw.pool_transactions;
     let mempool = Mempool::new(
@@ -141,17 +159,44 @@ pub(crate) fn open(
         consensus.clone(),
         clock.clone(),
     );
-    let extender = Extender { ledger, mempool: Arc::new(mempool), recent: Arc::default() };
+    let extender = Extender {
+        ledger,
+        mempool: Arc::new(mempool),
+        recent: Arc::default(),
+    };
     load_recent_receipts(&extender.ledger, &extender.mempool);
     replay(&extender, durable)?;
-    let Extender { ledger, mempool, recent } = extender;
+    let Extender {
+        ledger,
+        mempool,
+        recent,
+    } = extender;
     // The council may have changed the parameters in the replayed blocks.
     let parameters = Reader(&*ledger.state()).parameters()?;
-    let rules = Arc::new(MessageRules::new(durable.sets.clone(), parameters.max_batches as usize));
+    let rules = Arc::new(MessageRules::new(
+        durable.sets.clone(),
+        parameters.max_batches as usize,
+    ));
     let (archive, sync, workers) = Default::default();
-    let parts =
-        Parts { mempool, index, batches, ledger, rules, recent, consensus, archive, sync, clock, workers };
-    Ok(Opened { parts: Arc::new(parts), votes, config: parameters.config(), is_closed: born.is_closed() })
+    let parts = Parts {
+        mempool,
+        index,
+        batches,
+        ledger,
+        rules,
+        recent,
+        consensus,
+        archive,
+        sync,
+        clock,
+        workers,
+    };
+    Ok(Opened {
+        parts: Arc::new(parts),
+        votes,
+        config: parameters.config(),
+        is_closed: born.is_closed(),
+    })
 }
 
 /// Returns the key records of a channel, or `None` for any other chain.
@@ -165,7 +210,10 @@ fn open_channel(
     let records = wmall_chain_runtime::channels::channel_name(sections)
         .map(|_| KeyRecords::open(directory, chain, key).map(Arc::new));
     records.transpose().map_err(|e| {
-        RunError::Folders(format!("cannot read the channel's keys in {}: {e}", directory.display()))
+        RunError::Folders(format!(
+            "cannot read the channel's keys in {}: {e}",
+            directory.display()
+        ))
     })
 }
 
@@ -179,7 +227,10 @@ fn open_votes(
 ) -> Result<(VoteLog, bool), RunError> {
     let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, (chain, born.key()), first);
     match open() {
-        Err(RunError::Log { source: wmall_journal::OpenError::Corrupt { position, why }, .. }) => {
+        Err(RunError::Log {
+            source: wmall_journal::OpenError::Corrupt { position, why },
+            ..
+        }) => {
             tracing::error!(name: "the_log_of_votes_is_damaged", ?position, why, "the vote log is corrupt");
         }
         Ok((_, Held::Foreign)) => tracing::error!(
@@ -194,7 +245,8 @@ fn open_votes(
         }
         opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
     }
-    move_vote_log_aside(directory).map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?;
+    move_vote_log_aside(directory)
+        .map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?;
     Ok((open()?.0, true))
 }
 
@@ -226,7 +278,9 @@ fn open_state(
                     "the state database is older than the block log; rebuilding it from a snapshot"
                 );
             }
-            Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => return Ok(state),
+            Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => {
+                return Ok(state);
+            }
             Ok(_) => tracing::info!(
                 name: "the_state_is_ahead_of_the_votes_it_is_built_anew_from_the_blocks",
                 "the state database is ahead of the vote log; rebuilding it"
@@ -248,9 +302,13 @@ fn open_state(
                 tracing::warn!(%error, %height, "failed to load a snapshot");
                 // If the disk is full, the snapshot may be fine and must not be deleted.
                 snapshots.check_can_write().map_err(|full| {
-                    RunError::Folders(format!("not enough disk space to rebuild the state: {full}"))
+                    RunError::Folders(format!(
+                        "not enough disk space to rebuild the state: {full}"
+                    ))
                 })?;
-                snapshots.forget(height).map_err(|e| RunError::Folders(e.to_string()))?;
+                snapshots
+                    .forget(height)
+                    .map_err(|e| RunError::Folders(e.to_string()))?;
             }
         }
     }
@@ -264,7 +322,9 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
     let mut height = ledger.state().head().sequence;
     while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
         // This is only a convenience for clients, so an unreadable block does not prevent startup.
-        let Ok(Some(block)) = ledger.blocks.read(height) else { break };
+        let Ok(Some(block)) = ledger.blocks.read(height) else {
+            break;
+        };
         bytes += block.payload_bytes();
         recalled.push((height, block.header.time, block.receipts));
         height = Sequence(height.0 - 1);
@@ -295,7 +355,11 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
         }
         // Keep the last checkpoint of each epoch: it proves the next validator set to clients and new
         // validators.
-        if let Some(ended) = durable.ended.values().find(|ended| ended.vote.sequence == next) {
+        if let Some(ended) = durable
+            .ended
+            .values()
+            .find(|ended| ended.vote.sequence == next)
+        {
             ledger.state_mut().make_stable(ended)?;
         }
     }

@@ -31,27 +31,43 @@ impl Access {
     /// Loads the certificate and key, and checks that the token file exists. The error is a message for the
     /// operator.
     pub(crate) fn load(config: &AccessConfig) -> Result<Self, String> {
-        let AccessConfig { certificate, key, tokens } = config.clone();
+        let AccessConfig {
+            certificate,
+            key,
+            tokens,
+        } = config.clone();
         std::fs::metadata(&tokens).map_err(|e| format!("{}: {e}", tokens.display()))?;
-        let tls = Mutex::new(Tls::new(TlsFiles { certificate, key, callers: None })?);
+        let tls = Mutex::new(Tls::new(TlsFiles {
+            certificate,
+            key,
+            callers: None,
+        })?);
         Ok(Self { tls, tokens })
     }
 
     /// Returns the TLS acceptor for a new connection.
     pub(super) fn tls(&self) -> TlsAcceptor {
-        self.tls.lock().unwrap_or_else(PoisonError::into_inner).acceptor().clone()
+        self.tls
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .acceptor()
+            .clone()
     }
 
     /// Authenticates an `authorization` header. Returns the token's name and role,
     /// or `None` if the token is missing or unknown.
     pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, TokenRole)> {
-        let shown = std::str::from_utf8(authorization?).ok()?.strip_prefix("Bearer ")?;
+        let shown = std::str::from_utf8(authorization?)
+            .ok()?
+            .strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
         let known = tokio::fs::read(&self.tokens).await;
         let known =
             known.inspect_err(|error| tracing::error!(name: "the_tokens_can_t_be_read", %error, "cannot read the RPC token file")).ok()?;
         let known = wmall_runtime::text::decode(&known)?;
-        let (name, role) = known.lines().find_map(|line| TokenRole::in_line(line, &hash))?;
+        let (name, role) = known
+            .lines()
+            .find_map(|line| TokenRole::in_line(line, &hash))?;
         Some((Source(Some(name.into())), role))
     }
 }

@@ -19,12 +19,18 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.state();
     let block_ms = state.head().time.0;
     let now_ms = block_ms.max(wmall_runtime::clock::now_ms());
-    let mut failed = Reader(&*state).get(&FAILED_ACTIONS, &())?.unwrap_or_default();
+    let mut failed = Reader(&*state)
+        .get(&FAILED_ACTIONS, &())?
+        .unwrap_or_default();
     failed.retain(|action| now_ms < action.time.0 + DAY_MS);
     let mut view = BacklogView::default();
-    view.lag_ms = Reader(&*state).wake_at()?.map_or(0, |due| block_ms.saturating_sub(due.0));
-    view.failed =
-        failed.iter().map(|action| format!("block {}: {}", action.height, explain(action.code))).collect();
+    view.lag_ms = Reader(&*state)
+        .wake_at()?
+        .map_or(0, |due| block_ms.saturating_sub(due.0));
+    view.failed = failed
+        .iter()
+        .map(|action| format!("block {}: {}", action.height, explain(action.code)))
+        .collect();
     view.late_disputes = late_disputes(&*state, now_ms)? as u64;
     view.evm = wmall_chain_runtime::evm::problems(Reader(&*state), now_ms)?;
     Ok(view)
@@ -33,9 +39,12 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
 /// Works on a copy, so that blocks execute meanwhile.
 pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String>> {
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-    let turn = TURN
-        .try_lock()
-        .map_err(|_| error(ApiCode::Unavailable, "another audit is running; try again later"))?;
+    let turn = TURN.try_lock().map_err(|_| {
+        error(
+            ApiCode::Unavailable,
+            "another audit is running; try again later",
+        )
+    })?;
     let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
         return Err(error(ApiCode::Unavailable, "no block is final yet"));
     };
@@ -44,15 +53,24 @@ pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String
         let mut copy = BTreeMap::new();
         let mut bytes = 0;
         for page in frozen.leaves {
-            for (key, value) in page.map_err(unreadable)?.into_iter().filter(|(key, _)| is_audited(key)) {
+            for (key, value) in page
+                .map_err(unreadable)?
+                .into_iter()
+                .filter(|(key, _)| is_audited(key))
+            {
                 bytes += ENTRY_BYTES + value.len();
                 copy.insert(key, value);
             }
             if bytes > MAX_AUDITED_BYTES {
-                return Err(error(ApiCode::OutOfBounds, "the modules' tables exceed 1 GiB"));
+                return Err(error(
+                    ApiCode::OutOfBounds,
+                    "the modules' tables exceed 1 GiB",
+                ));
             }
         }
         Ok(check_invariants(&copy).err().map(|broken| broken.0))
     };
-    tokio::task::spawn_blocking(check).await.map_err(|why| error(ApiCode::Unavailable, why.to_string()))?
+    tokio::task::spawn_blocking(check)
+        .await
+        .map_err(|why| error(ApiCode::Unavailable, why.to_string()))?
 }

@@ -8,13 +8,16 @@ use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::{Value, json};
 use wmall_chain_api::{
-    AccountView, ActivityFilter, ActivityView, ApiCode, BacklogView, BlockView, Bytes, ChainApiServer,
-    DecodedView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView, LookupView,
-    ModuleParameterView, ParametersView, PlaceView, PreviewView, ProofView, ReportView, SeatView,
-    SimulationView, Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
+    AccountView, ActivityFilter, ActivityView, ApiCode, BacklogView, BlockView, Bytes,
+    ChainApiServer, DecodedView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView,
+    LookupView, ModuleParameterView, ParametersView, PlaceView, PreviewView, ProofView, ReportView,
+    SeatView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionState,
+    TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::{Modules, QueryError, mall};
-use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
+use wmall_ledger::{
+    AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key,
+};
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
@@ -48,7 +51,11 @@ impl Api {
             error(ApiCode::NotFound, why)
         };
         self.check_state().map_err(unreadable)?;
-        let (mut view, place) = self.node.mempool.find(&TransactionId(id.0)).ok_or_else(missing)?;
+        let (mut view, place) = self
+            .node
+            .mempool
+            .find(&TransactionId(id.0))
+            .ok_or_else(missing)?;
         if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
             view.proof = Some(self.prove(place).await.map_err(unreadable)?);
         }
@@ -62,7 +69,11 @@ impl Api {
 
     /// Returns an error whose `data` has the state of a transaction.
     async fn error_about(&self, id: Hex, code: ApiCode, why: String) -> ErrorObjectOwned {
-        let data = self.lookup(id).await.ok().map(|found| json!({ "state": found.state }));
+        let data = self
+            .lookup(id)
+            .await
+            .ok()
+            .map(|found| json!({ "state": found.state }));
         ErrorObjectOwned::owned(code as i32, why, data)
     }
 }
@@ -73,7 +84,11 @@ impl ChainApiServer for Api {
         Ok(self.view())
     }
 
-    async fn submit(&self, asked: &Extensions, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>> {
+    async fn submit(
+        &self,
+        asked: &Extensions,
+        transactions: Vec<Bytes>,
+    ) -> RpcResult<Vec<Submitted>> {
         if transactions.len() > MAX_PER_CALL {
             return Err(error(
                 ApiCode::OutOfBounds,
@@ -96,7 +111,12 @@ impl ChainApiServer for Api {
         let reached = async {
             loop {
                 let stored = self.node.mempool.next_stored();
-                if let Some((view, _)) = self.node.mempool.find(&id).filter(|(view, _)| view.stage >= until) {
+                if let Some((view, _)) = self
+                    .node
+                    .mempool
+                    .find(&id)
+                    .filter(|(view, _)| view.stage >= until)
+                {
                     return Some(view);
                 }
                 tokio::select! {
@@ -107,10 +127,16 @@ impl ChainApiServer for Api {
         };
         match tokio::time::timeout(limit, reached).await {
             Ok(Some(_)) => Ok(self.stage_of(Hex(id.0)).await?.0),
-            Ok(None) => Err(error(ApiCode::Unavailable, "the validator is shutting down")),
+            Ok(None) => Err(error(
+                ApiCode::Unavailable,
+                "the validator is shutting down",
+            )),
             Err(_) => {
-                let now =
-                    self.node.mempool.find(&id).map_or("unknown to this validator".into(), |(view, _)| {
+                let now = self
+                    .node
+                    .mempool
+                    .find(&id)
+                    .map_or("unknown to this validator".into(), |(view, _)| {
                         format!("{:?}", view.stage).to_lowercase()
                     });
                 let why = format!("the wait timed out; transaction {id} is {now}");
@@ -121,20 +147,31 @@ impl ChainApiServer for Api {
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
         let (view, place) = self.stage_of(id).await?;
-        let Some(place) = place.filter(|place| self.is_readable(place)) else { return Ok(view) };
+        let Some(place) = place.filter(|place| self.is_readable(place)) else {
+            return Ok(view);
+        };
         let (transaction, decoded) = self.decode(place).await?;
-        Ok(TransactionView { transaction, decoded: Some(decoded), ..view })
+        Ok(TransactionView {
+            transaction,
+            decoded: Some(decoded),
+            ..view
+        })
     }
 
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
         // A transaction only moves on from pending, so this order cannot miss one.
         let state = self.lookup(id).await?.state;
         let (code, why) = match self.node.mempool.find(&TransactionId(id.0)) {
-            Some((_, Some(place))) if self.is_readable(&place) => return Ok(self.decode(place).await?.1),
+            Some((_, Some(place))) if self.is_readable(&place) => {
+                return Ok(self.decode(place).await?.1);
+            }
             found if found.is_some() || state == TransactionState::Pending => {
                 (ApiCode::Pending, "is pending")
             }
-            _ => (ApiCode::NotFound, "is unknown to this validator, was dropped or has expired"),
+            _ => (
+                ApiCode::NotFound,
+                "is unknown to this validator, was dropped or has expired",
+            ),
         };
         Err(ErrorObjectOwned::owned(
             code as i32,
@@ -145,8 +182,13 @@ impl ChainApiServer for Api {
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
         self.check_state().map_err(unreadable)?;
-        self.run_blocking(move |this| this.node.mempool.lookup(&TransactionId(id.0)).map_err(unreadable))
-            .await
+        self.run_blocking(move |this| {
+            this.node
+                .mempool
+                .lookup(&TransactionId(id.0))
+                .map_err(unreadable)
+        })
+        .await
     }
 
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
@@ -163,7 +205,8 @@ impl ChainApiServer for Api {
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
-        self.run_blocking(move |this| this.estimate_of(&transaction.0)).await
+        self.run_blocking(move |this| this.estimate_of(&transaction.0))
+            .await
     }
 
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
@@ -171,18 +214,29 @@ impl ChainApiServer for Api {
     }
 
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
-        self.run_blocking(move |this| this.simulation_of(&transaction.0)).await
+        self.run_blocking(move |this| this.simulation_of(&transaction.0))
+            .await
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
         let height = height.unwrap_or(self.node.ledger.heights().executed);
         let found = self.block_at(height).await.map_err(unreadable)?;
-        found.ok_or_else(|| error(ApiCode::NotFound, format!("block {height} does not exist yet")))
+        found.ok_or_else(|| {
+            error(
+                ApiCode::NotFound,
+                format!("block {height} does not exist yet"),
+            )
+        })
     }
 
     async fn block_proof(&self, height: u64) -> RpcResult<Bytes> {
         let found = self.prove_block(height).await.map_err(unreadable)?;
-        found.ok_or_else(|| error(ApiCode::NotFound, format!("block {height} is not final yet")))
+        found.ok_or_else(|| {
+            error(
+                ApiCode::NotFound,
+                format!("block {height} is not final yet"),
+            )
+        })
     }
 
     async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>> {
@@ -198,8 +252,10 @@ impl ChainApiServer for Api {
     }
 
     async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
-        let read =
-            move |this: Self| this.account_at(&AccountId(id.0), after.map(AssetId)).map_err(unreadable);
+        let read = move |this: Self| {
+            this.account_at(&AccountId(id.0), after.map(AssetId))
+                .map_err(unreadable)
+        };
         self.run_blocking(read).await
     }
 
@@ -222,7 +278,11 @@ impl ChainApiServer for Api {
 
     async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
         let prove = move |state: &LedgerState| {
-            let proof = state.prove_page(&AccountId(id.0), from.as_ref().map(|from| &from.0), PAGE_ENTRIES);
+            let proof = state.prove_page(
+                &AccountId(id.0),
+                from.as_ref().map(|from| &from.0),
+                PAGE_ENTRIES,
+            );
             proof.map(|proof| encode(&proof)).map_err(unreadable)
         };
         self.run_blocking(move |this| this.proof_by(prove)).await
@@ -230,13 +290,19 @@ impl ChainApiServer for Api {
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
         let id = AccountId(id.0);
-        let key = asset.map_or_else(|| account_key(&id), |asset| holding_key(&id, AssetId(asset)));
+        let key = asset.map_or_else(
+            || account_key(&id),
+            |asset| holding_key(&id, AssetId(asset)),
+        );
         self.state_proof(Hex(key)).await
     }
 
     async fn state_proof(&self, key: Hex) -> RpcResult<ProofView> {
         let prove = move |state: &LedgerState| {
-            state.prove_key(&key.0).map(|proof| encode(&proof)).map_err(unreadable)
+            state
+                .prove_key(&key.0)
+                .map(|proof| encode(&proof))
+                .map_err(unreadable)
         };
         self.run_blocking(move |this| this.proof_by(prove)).await
     }
@@ -246,17 +312,30 @@ impl ChainApiServer for Api {
         if module == "mall"
             && let Ok(mall::Query::Search(search)) = serde::Deserialize::deserialize(&query)
         {
-            let busy = |_| error(ApiCode::Unavailable, "too many searches are waiting; try again");
-            let mut index =
-                tokio::time::timeout(SEARCH_WAIT, self.products.clone().lock_owned()).await.map_err(busy)?;
-            let find =
-                move |this: Self| Ok(json!(index.search(&this.node.ledger, &search).map_err(unreadable)?));
+            let busy = |_| {
+                error(
+                    ApiCode::Unavailable,
+                    "too many searches are waiting; try again",
+                )
+            };
+            let mut index = tokio::time::timeout(SEARCH_WAIT, self.products.clone().lock_owned())
+                .await
+                .map_err(busy)?;
+            let find = move |this: Self| {
+                Ok(json!(
+                    index
+                        .search(&this.node.ledger, &search)
+                        .map_err(unreadable)?
+                ))
+            };
             return self.run_blocking(find).await;
         }
         self.run_blocking(move |this| {
-            wmall_chain_runtime::query(&module, query, &*this.node.ledger.state()).map_err(|why| match why {
-                QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
-                QueryError::State(why) => unreadable(why),
+            wmall_chain_runtime::query(&module, query, &*this.node.ledger.state()).map_err(|why| {
+                match why {
+                    QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
+                    QueryError::State(why) => unreadable(why),
+                }
             })
         })
         .await
@@ -266,7 +345,10 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let all = self.node.ledger.state().with_next_rules(|state| {
             let (protocol, _) = Reader(state).protocol()?;
-            let in_force = Modules.parameters().iter().filter(|parameter| parameter.since <= protocol);
+            let in_force = Modules
+                .parameters()
+                .iter()
+                .filter(|parameter| parameter.since <= protocol);
             in_force
                 .map(|parameter| {
                     let (value, next) = Reader(state).module_parameter(parameter)?;
@@ -288,13 +370,17 @@ impl ChainApiServer for Api {
             Some(epoch) => state.end_of(Epoch(epoch)).map_err(unreadable)?,
             None => state.stable().map(encode),
         };
-        found
-            .map(Bytes)
-            .ok_or_else(|| error(ApiCode::NotFound, "the requested checkpoint does not exist yet"))
+        found.map(Bytes).ok_or_else(|| {
+            error(
+                ApiCode::NotFound,
+                "the requested checkpoint does not exist yet",
+            )
+        })
     }
 
     async fn backlog(&self) -> RpcResult<BacklogView> {
-        self.run_blocking(|this| books::backlog(&this.node.ledger).map_err(unreadable)).await
+        self.run_blocking(|this| books::backlog(&this.node.ledger).map_err(unreadable))
+            .await
     }
 
     async fn invariants(&self) -> RpcResult<Option<String>> {
@@ -309,42 +395,72 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let (state, connected) = (self.node.ledger.state(), self.node.peers.connected());
         let reader = Reader(&*state);
-        let (seats, parameters) = reader.in_epoch(state.next_block_epoch()).map_err(unreadable)?;
+        let (seats, parameters) = reader
+            .in_epoch(state.next_block_epoch())
+            .map_err(unreadable)?;
         let mut shown = Vec::new();
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
             let address = reader.address(key).map_err(unreadable)?;
             let skipped = self.node.recent.skipped(key);
-            shown.push(SeatView { seat, key: Hex(*key), address, connected, skipped });
+            shown.push(SeatView {
+                seat,
+                key: Hex(*key),
+                address,
+                connected,
+                skipped,
+            });
         }
         let config = parameters.config();
-        let ends_at = seats.next.as_ref().map(|next| config.epoch_end(next.asked).0);
-        Ok(ValidatorsView { epoch: seats.epoch.0, seats: shown, ends_at })
+        let ends_at = seats
+            .next
+            .as_ref()
+            .map(|next| config.epoch_end(next.asked).0);
+        Ok(ValidatorsView {
+            epoch: seats.epoch.0,
+            seats: shown,
+            ends_at,
+        })
     }
 
     async fn parameters(&self) -> RpcResult<ParametersView> {
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();
-        let (_, parameters) = Reader(&*state).in_epoch(state.next_block_epoch()).map_err(unreadable)?;
+        let (_, parameters) = Reader(&*state)
+            .in_epoch(state.next_block_epoch())
+            .map_err(unreadable)?;
         Ok((&parameters).into())
     }
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
         self.check_state().map_err(unreadable)?;
         let max = (limit as usize).clamp(1, MAX_PER_CALL);
-        self.index()?.history(&self.node.reader, (of, from), max).await.map_err(unreadable)
+        self.index()?
+            .history(&self.node.reader, (of, from), max)
+            .await
+            .map_err(unreadable)
     }
 
-    async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
+    async fn activity(
+        &self,
+        of: Feed,
+        filter: ActivityFilter,
+        limit: u32,
+    ) -> RpcResult<ActivityView> {
         self.check_state().map_err(unreadable)?;
         let max = (limit as usize).clamp(1, MAX_PER_CALL);
-        self.index()?.activity(&self.node.reader, (of, filter), max).await.map_err(unreadable)
+        self.index()?
+            .activity(&self.node.reader, (of, filter), max)
+            .await
+            .map_err(unreadable)
     }
 
     async fn holders(&self, asset: u32, after: Option<Hex>) -> RpcResult<HoldersView> {
         self.check_state().map_err(unreadable)?;
         self.run_blocking(move |this| {
-            this.index()?.holders(&this.node.ledger, AssetId(asset), after).map_err(unreadable)
+            this.index()?
+                .holders(&this.node.ledger, AssetId(asset), after)
+                .map_err(unreadable)
         })
         .await
     }
@@ -357,19 +473,43 @@ impl ChainApiServer for Api {
         check_operator(asked)?;
         self.run_blocking(|this| {
             let telemetry = this.telemetry.get().and_then(Weak::upgrade);
-            let telemetry = telemetry
-                .ok_or_else(|| error(ApiCode::Unavailable, "the validator is starting or shutting down"))?;
-            let ProcessReport { settings, metrics, log } = wmall_runtime::report::report(&telemetry);
-            Ok(ReportView { settings, metrics, log })
+            let telemetry = telemetry.ok_or_else(|| {
+                error(
+                    ApiCode::Unavailable,
+                    "the validator is starting or shutting down",
+                )
+            })?;
+            let ProcessReport {
+                settings,
+                metrics,
+                log,
+            } = wmall_runtime::report::report(&telemetry);
+            Ok(ReportView {
+                settings,
+                metrics,
+                log,
+            })
         })
         .await
     }
 
-    async fn change_setting(&self, asked: &Extensions, key: String, value: String) -> RpcResult<()> {
+    async fn change_setting(
+        &self,
+        asked: &Extensions,
+        key: String,
+        value: String,
+    ) -> RpcResult<()> {
         check_operator(asked)?;
-        let by = asked.get::<Source>().and_then(|source| source.0.as_deref()).unwrap_or("this machine");
+        let by = asked
+            .get::<Source>()
+            .and_then(|source| source.0.as_deref())
+            .unwrap_or("this machine");
         wmall_runtime::live::change(&key, &value, by).map_err(|refused| {
-            let hint = if refused.hint.is_empty() { String::new() } else { format!("; {}", refused.hint) };
+            let hint = if refused.hint.is_empty() {
+                String::new()
+            } else {
+                format!("; {}", refused.hint)
+            };
             error(ApiCode::OutOfBounds, refused.reason + &hint)
         })
     }
@@ -384,7 +524,8 @@ impl ChainApiServer for Api {
         of: Subject,
         from: PlaceView,
     ) -> SubscriptionResult {
-        self.stream_history(pending, (of, from), |entry| entry).await
+        self.stream_history(pending, (of, from), |entry| entry)
+            .await
     }
 
     async fn follow(&self, pending: PendingSubscriptionSink, from: u64) -> SubscriptionResult {

@@ -20,11 +20,15 @@ impl CountedCalls {
     pub(super) fn new(metrics: &Metrics, methods: &Methods) -> Result<Self, MetricsError> {
         let methods: BTreeSet<&'static str> = methods.method_names().collect();
         let kinds: Vec<&str> = methods.iter().copied().chain([OTHER]).collect();
-        Ok(Self { metrics: metrics.calls(&kinds)?, methods })
+        Ok(Self {
+            metrics: metrics.calls(&kinds)?,
+            methods,
+        })
     }
 
     /// Records a completed call that started at `began`.
     pub(super) fn record(&self, method: &str, is_ok: bool, began: Instant) {
-        self.metrics.record(self.methods.get(method).unwrap_or(&OTHER), is_ok, began);
+        self.metrics
+            .record(self.methods.get(method).unwrap_or(&OTHER), is_ok, began);
     }
 }

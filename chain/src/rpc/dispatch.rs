@@ -42,7 +42,17 @@ static PARAMETERS: LazyLock<BTreeMap<String, Vec<String>>> = LazyLock::new(|| {
     let document = wmall_chain_api::openrpc();
     let methods = document["methods"].as_array().into_iter().flatten();
     methods
-        .map(|method| (name(method), method["params"].as_array().into_iter().flatten().map(name).collect()))
+        .map(|method| {
+            (
+                name(method),
+                method["params"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .map(name)
+                    .collect(),
+            )
+        })
         .collect()
 });
 
@@ -64,7 +74,10 @@ fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, 
 /// Gives a response the caller's id.
 fn with_id(response: &RawValue, id: &str) -> String {
     let rest = response.get().strip_prefix(NULL_HEAD);
-    rest.map_or_else(|| response.get().into(), |rest| [r#"{"jsonrpc":"2.0","id":"#, id, rest].concat())
+    rest.map_or_else(
+        || response.get().into(),
+        |rest| [r#"{"jsonrpc":"2.0","id":"#, id, rest].concat(),
+    )
 }
 
 pub(super) fn failure(id: &str, why: impl Into<ErrorObjectOwned>) -> String {
@@ -73,15 +86,27 @@ pub(super) fn failure(id: &str, why: impl Into<ErrorObjectOwned>) -> String {
 
 /// Rejects a named parameter that the method does not have. Names may also be in camel case.
 fn check_names(method: &str, parameters: Option<&RawValue>) -> Result<(), ErrorObjectOwned> {
-    let named =
-        parameters.and_then(|raw| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(raw.get()).ok());
-    let Some((named, known)) = named.zip(PARAMETERS.get(method)) else { return Ok(()) };
-    let is_known =
-        |name: &String| known.iter().any(|known| known == name || known.replace("_m", "M") == *name);
-    named.keys().find(|name| !is_known(name)).map_or(Ok(()), |name| {
-        let why = format!("unknown parameter \"{name:.64}\"; {method} takes {known:?}");
-        Err(ErrorObjectOwned::owned(ErrorCode::InvalidParams.code(), why, None::<()>))
-    })
+    let named = parameters
+        .and_then(|raw| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(raw.get()).ok());
+    let Some((named, known)) = named.zip(PARAMETERS.get(method)) else {
+        return Ok(());
+    };
+    let is_known = |name: &String| {
+        known
+            .iter()
+            .any(|known| known == name || known.replace("_m", "M") == *name)
+    };
+    named
+        .keys()
+        .find(|name| !is_known(name))
+        .map_or(Ok(()), |name| {
+            let why = format!("unknown parameter \"{name:.64}\"; {method} takes {known:?}");
+            Err(ErrorObjectOwned::owned(
+                ErrorCode::InvalidParams.code(),
+                why,
+                None::<()>,
+            ))
+        })
 }
 
 /// The methods and limits of one connection.
@@ -103,7 +128,12 @@ pub(super) type Notifications = mpsc::Receiver<Box<RawValue>>;
 
 impl Dispatcher {
     pub(super) fn new(methods: Methods, pace: Pace, unread: Arc<Unread>) -> Self {
-        Self { methods, pace, unread, subscriptions: BoundedSubscriptions::new(SUBSCRIPTIONS) }
+        Self {
+            methods,
+            pace,
+            unread,
+            subscriptions: BoundedSubscriptions::new(SUBSCRIPTIONS),
+        }
     }
 
     /// Charges a response that is about to be sent.
@@ -122,7 +152,10 @@ impl Dispatcher {
     ) -> Option<String> {
         let memory = self.pace.admit(message.len());
         let busy = memory.is_none().then(|| {
-            error(ApiCode::Unavailable, "too many calls are in progress; retry when some have completed")
+            error(
+                ApiCode::Unavailable,
+                "too many calls are in progress; retry when some have completed",
+            )
         });
         let Ok(message) = serde_json::from_slice::<&RawValue>(message) else {
             return Some(self.charged(failure("null", ErrorCode::ParseError)));
@@ -144,9 +177,15 @@ impl Dispatcher {
             let is_over = started.elapsed() > BATCH_TIME
                 || replies.iter().map(|reply| reply.text.len()).sum::<usize>() > MAX_RESPONSE / 2;
             let over = is_over.then(|| {
-                error(ApiCode::Unavailable, "the batch is too slow or too large; this call was not run")
+                error(
+                    ApiCode::Unavailable,
+                    "the batch is too slow or too large; this call was not run",
+                )
             });
-            replies.extend(self.reply(call, caller, (busy.clone().or(over), None)).await);
+            replies.extend(
+                self.reply(call, caller, (busy.clone().or(over), None))
+                    .await,
+            );
         }
         let texts: Vec<&str> = replies.iter().map(|reply| reply.text.as_str()).collect();
         (!texts.is_empty()).then(|| self.charged(format!("[{}]", texts.join(","))))
@@ -159,20 +198,32 @@ impl Dispatcher {
         caller: &Extensions,
         (rejection, stream): (Option<ErrorObjectOwned>, Option<&mut Option<Notifications>>),
     ) -> Option<Reply> {
-        let failed = |id, why: ErrorObjectOwned| Reply { text: failure(id, why), _memory: None };
-        let is_id = |id: &RawValue| id.get().len() <= MAX_ID && !id.get().starts_with(['[', '{', 't', 'f']);
+        let failed = |id, why: ErrorObjectOwned| Reply {
+            text: failure(id, why),
+            _memory: None,
+        };
+        let is_id =
+            |id: &RawValue| id.get().len() <= MAX_ID && !id.get().starts_with(['[', '{', 't', 'f']);
         let envelope = serde_json::from_str::<Envelope>(call.get()).ok();
-        let Some(Envelope { jsonrpc, id, method, params }) =
-            envelope.filter(|envelope| envelope.id.is_none_or(is_id))
+        let Some(Envelope {
+            jsonrpc,
+            id,
+            method,
+            params,
+        }) = envelope.filter(|envelope| envelope.id.is_none_or(is_id))
         else {
             return Some(failed("null", ErrorCode::InvalidRequest.into()));
         };
         let id = id.map(RawValue::get);
         let Some(method) = method.filter(|_| jsonrpc.as_deref() == Some("2.0")) else {
-            return Some(failed(id.unwrap_or("null"), ErrorCode::InvalidRequest.into()));
+            return Some(failed(
+                id.unwrap_or("null"),
+                ErrorCode::InvalidRequest.into(),
+            ));
         };
-        let (method, account) =
-            method.split_once('@').map_or((&*method, None), |(name, account)| (name, Some(account)));
+        let (method, account) = method
+            .split_once('@')
+            .map_or((&*method, None), |(name, account)| (name, Some(account)));
         if let Err(why) = rejection.map_or_else(|| check_names(method, params), Err) {
             return Some(failed(id?, why));
         }
@@ -184,11 +235,19 @@ impl Dispatcher {
                     Err(why) => return MethodResponse::error(Id::Null, why),
                 };
             }
-            self.call(method, Params::new(params.map(RawValue::get)), caller, stream.filter(|_| id.is_some()))
-                .await
+            self.call(
+                method,
+                Params::new(params.map(RawValue::get)),
+                caller,
+                stream.filter(|_| id.is_some()),
+            )
+            .await
         };
         Some(match self.pace.run(method, call).await {
-            Ok((response, memory)) => Reply { text: with_id(response.as_json(), id?), _memory: memory },
+            Ok((response, memory)) => Reply {
+                text: with_id(response.as_json(), id?),
+                _memory: memory,
+            },
             Err(why) => failed(id?, error(ApiCode::Unavailable, why)),
         })
     }
@@ -225,8 +284,11 @@ impl Dispatcher {
                     return MethodResponse::error(id, reject_too_many_subscriptions(SUBSCRIPTIONS));
                 };
                 let (sink, mut notifications) = mpsc::channel(1);
-                let state =
-                    SubscriptionState { conn_id, id_provider: &RandomIntegerIdProvider, subscription_permit };
+                let state = SubscriptionState {
+                    conn_id,
+                    id_provider: &RandomIntegerIdProvider,
+                    subscription_permit,
+                };
                 let response = call(id, parameters, MethodSink::new(sink), state, caller).await;
                 // The first message is a copy of the response.
                 *stream = notifications.try_recv().is_ok().then_some(notifications);

@@ -24,8 +24,8 @@ use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
 use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, DecodedView, EstimateView, HoldingView, KeyFile, PreviewView,
-    ProofView, SimulationView,
+    AccountView, ApiCode, BlockView, Bytes, DecodedView, EstimateView, HoldingView, KeyFile,
+    PreviewView, ProofView, SimulationView,
 };
 use wmall_chain_runtime::council::Support;
 use wmall_chain_runtime::{Modules, explain};
@@ -123,7 +123,11 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: &KeyFile, handles: RpcHandles) -> Self {
-        let support = Support::sign(&handles.ledger.chain, NEWEST_PROTOCOL, (key.public(), &key.signer()));
+        let support = Support::sign(
+            &handles.ledger.chain,
+            NEWEST_PROTOCOL,
+            (key.public(), &key.signer()),
+        );
         let (name, subscribers) = (config.name.to_string(), Share::new_for_client());
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
         let (node, stalled_since) = (Arc::new(handles), Arc::default());
@@ -164,7 +168,11 @@ impl Api {
     /// Returns the name, current length and capacity of each of the validator's queues.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         let pool = self.node.mempool.usage();
-        self.node.peers.queues().into_iter().chain([("transactions", pool.0, pool.1)])
+        self.node
+            .peers
+            .queues()
+            .into_iter()
+            .chain([("transactions", pool.0, pool.1)])
     }
 
     fn index(&self) -> RpcResult<Arc<Index>> {
@@ -178,23 +186,62 @@ impl Api {
     }
 
     async fn prove(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
-        let missing = || StateError(format!("block {} is not available on this validator", place.height));
-        let stable = self.node.ledger.state().stable().cloned().ok_or_else(missing)?;
-        let block = self.node.reader.read_block(Sequence(place.height)).await?.ok_or_else(missing)?;
-        let hashes: Vec<_> = block.receipts.iter().map(wmall_ledger::Receipt::hash).collect();
+        let missing = || {
+            StateError(format!(
+                "block {} is not available on this validator",
+                place.height
+            ))
+        };
+        let stable = self
+            .node
+            .ledger
+            .state()
+            .stable()
+            .cloned()
+            .ok_or_else(missing)?;
+        let block = self
+            .node
+            .reader
+            .read_block(Sequence(place.height))
+            .await?
+            .ok_or_else(missing)?;
+        let hashes: Vec<_> = block
+            .receipts
+            .iter()
+            .map(wmall_ledger::Receipt::hash)
+            .collect();
         let in_block = prove_inclusion(&hashes, place.index as usize).ok_or_else(missing)?;
-        let in_history = self.node.ledger.blocks.prove(place.height, stable.checkpoint.sequence)?;
-        let StoredBlock { header, mut receipts, .. } = block;
+        let in_history = self
+            .node
+            .ledger
+            .blocks
+            .prove(place.height, stable.checkpoint.sequence)?;
+        let StoredBlock {
+            header,
+            mut receipts,
+            ..
+        } = block;
         let receipt = receipts.swap_remove(place.index as usize);
         let index = place.index;
-        let proof = FinalReceipt { receipt, index, in_block, header, in_history, checkpoint: stable };
+        let proof = FinalReceipt {
+            receipt,
+            index,
+            in_block,
+            header,
+            in_history,
+            checkpoint: stable,
+        };
         Ok(Bytes(encode(&proof)))
     }
 
     /// Returns an executed transaction, if the receipt at `place` has one, and both as JSON.
     async fn decode(&self, place: ReceiptPosition) -> RpcResult<(Option<Bytes>, DecodedView)> {
-        let missing =
-            move || StateError(format!("block {} is not available on this validator", place.height));
+        let missing = move || {
+            StateError(format!(
+                "block {} is not available on this validator",
+                place.height
+            ))
+        };
         let block = self
             .node
             .reader
@@ -204,10 +251,17 @@ impl Api {
         let decode = move || {
             let (block, at) = (block?, place.index as usize);
             let transaction = transactions(&block)?.into_iter().nth(at);
-            let decoded = DecodedView::new(transaction.as_ref(), block.receipts.get(at).ok_or_else(missing)?);
-            Ok((transaction.map(|transaction| Bytes(encode(&transaction))), decoded))
+            let decoded = DecodedView::new(
+                transaction.as_ref(),
+                block.receipts.get(at).ok_or_else(missing)?,
+            );
+            Ok((
+                transaction.map(|transaction| Bytes(encode(&transaction))),
+                decoded,
+            ))
         };
-        self.run_blocking(move |_| decode().map_err(unreadable)).await
+        self.run_blocking(move |_| decode().map_err(unreadable))
+            .await
     }
 
     /// Proves that a transaction is in a committed block.
@@ -217,13 +271,21 @@ impl Api {
     fn prove_order(&self, id: &TransactionId) -> Result<Option<Bytes>, StateError> {
         let place = self.node.mempool.find(id).and_then(|(_, place)| place);
         let committed = place.and_then(|place| self.node.recent.committed(place.height));
-        let Some((place, committed)) = place.zip(committed) else { return Ok(None) };
-        let Some(block) = self.node.ledger.blocks.read(Sequence(place.height))? else { return Ok(None) };
+        let Some((place, committed)) = place.zip(committed) else {
+            return Ok(None);
+        };
+        let Some(block) = self.node.ledger.blocks.read(Sequence(place.height))? else {
+            return Ok(None);
+        };
         let has_it = |payload: &[u8]| {
             let all = wmall_ledger::split_batch(payload).unwrap_or_default();
-            all.iter().any(|bytes| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id))
+            all.iter()
+                .any(|bytes| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id))
         };
-        let batch = block.batches.into_iter().find(|batch| has_it(&batch.payload));
+        let batch = block
+            .batches
+            .into_iter()
+            .find(|batch| has_it(&batch.payload));
         let proof = batch.map(|StoredBatch { origin, payload }| OrderedTransaction {
             block: committed,
             origin,
@@ -235,13 +297,24 @@ impl Api {
     /// Returns a block with its proof of finality, or `None` if it is above the stable checkpoint.
     async fn prove_block(&self, height: u64) -> Result<Option<Bytes>, StateError> {
         let stable = self.node.ledger.state().stable().cloned();
-        let Some(checkpoint) = stable.filter(|stable| (1..=stable.checkpoint.sequence.0).contains(&height))
+        let Some(checkpoint) =
+            stable.filter(|stable| (1..=stable.checkpoint.sequence.0).contains(&height))
         else {
             return Ok(None);
         };
-        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else { return Ok(None) };
-        let path = self.node.ledger.blocks.prove(height, checkpoint.checkpoint.sequence)?;
-        Ok(Some(Bytes(encode(&FinalBlock { block, path, checkpoint }))))
+        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else {
+            return Ok(None);
+        };
+        let path = self
+            .node
+            .ledger
+            .blocks
+            .prove(height, checkpoint.checkpoint.sequence)?;
+        Ok(Some(Bytes(encode(&FinalBlock {
+            block,
+            path,
+            checkpoint,
+        }))))
     }
 
     fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
@@ -250,12 +323,17 @@ impl Api {
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();
         // On a quiet chain the last block is old, and the next one gets the current time.
-        let time = state.head().time.plus(1).max(wmall_rbft::Time(wmall_runtime::clock::now_ms()));
+        let time = state
+            .head()
+            .time
+            .plus(1)
+            .max(wmall_rbft::Time(wmall_runtime::clock::now_ms()));
         let place = (state.head().sequence.next(), time);
         let run = |state: &dyn wmall_ledger::State| {
             let mut simulated = simulate(&Modules, state, &transaction, place)?;
             let unknown =
-                wmall_chain_runtime::check(&transaction.unsigned.body, Reader(state).protocol()?.0).err();
+                wmall_chain_runtime::check(&transaction.unsigned.body, Reader(state).protocol()?.0)
+                    .err();
             simulated.reason = unknown.or(simulated.reason);
             Ok(simulated)
         };
@@ -263,14 +341,23 @@ impl Api {
     }
 
     fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
-        let receipt = self.run_simulation(transaction)?.outcome.map_err(rejected)?;
-        Ok(EstimateView { fee: receipt.fee, fee_text: Some(receipt.fee.to_string()), code: receipt.code })
+        let receipt = self
+            .run_simulation(transaction)?
+            .outcome
+            .map_err(rejected)?;
+        Ok(EstimateView {
+            fee: receipt.fee,
+            fee_text: Some(receipt.fee.to_string()),
+            code: receipt.code,
+        })
     }
 
     fn simulation_of(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
         let simulated = self.run_simulation(transaction)?;
         let details = wmall_chain_runtime::details_of(&simulated);
-        let Simulated { outcome, reason, .. } = simulated;
+        let Simulated {
+            outcome, reason, ..
+        } = simulated;
         let (fee, code) = match outcome {
             Ok(receipt) => (receipt.fee, receipt.code),
             Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
@@ -292,14 +379,21 @@ impl Api {
         if let Some(fork) = self.node.ledger.fork() {
             return Err(StateError(format!("the chain has forked: {fork}")));
         }
-        let why = "this validator's state has diverged from the other validators; use another validator";
-        if self.node.consensus.is_diverged(&self.node.ledger) { Err(StateError(why.into())) } else { Ok(()) }
+        let why =
+            "this validator's state has diverged from the other validators; use another validator";
+        if self.node.consensus.is_diverged(&self.node.ledger) {
+            Err(StateError(why.into()))
+        } else {
+            Ok(())
+        }
     }
 
     async fn block_at(&self, height: u64) -> Result<Option<BlockView>, StateError> {
         self.check_state()?;
         let stable = self.node.ledger.heights().stable;
-        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else { return Ok(None) };
+        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else {
+            return Ok(None);
+        };
         Ok(Some(BlockView {
             height,
             hash: block.header.hash().into(),
@@ -308,7 +402,11 @@ impl Api {
             epoch: block.header.epoch.0,
             time_ms: block.header.time.0,
             is_final: height <= stable,
-            transactions: block.receipts.iter().map(|receipt| receipt.id.into()).collect(),
+            transactions: block
+                .receipts
+                .iter()
+                .map(|receipt| receipt.id.into())
+                .collect(),
         }))
     }
 
@@ -323,26 +421,50 @@ impl Api {
     }
 
     /// Runs `prove` on the state, and returns the proof with the stable checkpoint that it refers to.
-    fn proof_by(&self, prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>) -> RpcResult<ProofView> {
+    fn proof_by(
+        &self,
+        prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>,
+    ) -> RpcResult<ProofView> {
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();
-        let stable = state.stable().ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
-        Ok(ProofView { proof: Bytes(prove(&state)?), checkpoint: Bytes(encode(stable)) })
+        let stable = state
+            .stable()
+            .ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
+        Ok(ProofView {
+            proof: Bytes(prove(&state)?),
+            checkpoint: Bytes(encode(stable)),
+        })
     }
 
-    fn account_at(&self, id: &AccountId, after: Option<AssetId>) -> Result<AccountView, StateError> {
+    fn account_at(
+        &self,
+        id: &AccountId,
+        after: Option<AssetId>,
+    ) -> Result<AccountView, StateError> {
         self.check_state()?;
         let state = self.node.ledger.state();
         let account = Reader(&*state).account(id)?;
-        let nonce = |lane| account.as_ref().and_then(|account| account.nonce(lane)).unwrap_or(0);
+        let nonce = |lane| {
+            account
+                .as_ref()
+                .and_then(|account| account.nonce(lane))
+                .unwrap_or(0)
+        };
         let (mut shown, mut found) = (Vec::new(), state.holdings(id, after, HOLDINGS + 1)?);
-        let next = found.get(HOLDINGS).and(found.get(HOLDINGS - 1)).map(|last| last.asset.0);
+        let next = found
+            .get(HOLDINGS)
+            .and(found.get(HOLDINGS - 1))
+            .map(|last| last.asset.0);
         found.truncate(HOLDINGS);
         for holding in found {
             let asset = Reader(&*state).asset(holding.asset)?;
-            let (name, decimals) = asset.map(|asset| (asset.name, asset.decimals)).unwrap_or_default();
+            let (name, decimals) = asset
+                .map(|asset| (asset.name, asset.decimals))
+                .unwrap_or_default();
             let (balance, entries) = (holding.balance, holding.entries);
-            let symbol = Reader(&*state).get(&ASSET_TERMS, &holding.asset)?.map(|terms| terms.symbol);
+            let symbol = Reader(&*state)
+                .get(&ASSET_TERMS, &holding.asset)?
+                .map(|terms| terms.symbol);
             shown.push(HoldingView {
                 asset: holding.asset.0,
                 name,
@@ -359,7 +481,9 @@ impl Api {
             nonces: (0..MAX_LANES as u8).map(nonce).collect(),
             holdings: shown,
             next,
-            height: state.stable().map_or(0, |stable| stable.checkpoint.sequence.0),
+            height: state
+                .stable()
+                .map_or(0, |stable| stable.checkpoint.sequence.0),
         })
     }
 }

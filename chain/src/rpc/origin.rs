@@ -15,12 +15,24 @@ pub(super) enum Origin {
 impl Origin {
     /// Classifies a request by its `Origin` and `Host` headers. Without tokens the host must be loopback, because a
     /// foreign page can make its own name resolve to this machine.
-    pub(super) fn of(origin: Option<&str>, host: &str, allowed: &[String], needs_token: bool) -> Self {
-        let Some(origin) = origin else { return Self::Program };
-        let is_own = origin.split_once("://").is_some_and(|(_, own)| own.eq_ignore_ascii_case(host));
+    pub(super) fn of(
+        origin: Option<&str>,
+        host: &str,
+        allowed: &[String],
+        needs_token: bool,
+    ) -> Self {
+        let Some(origin) = origin else {
+            return Self::Program;
+        };
+        let is_own = origin
+            .split_once("://")
+            .is_some_and(|(_, own)| own.eq_ignore_ascii_case(host));
         if is_own && (needs_token || is_loopback(host)) {
             Self::Program
-        } else if allowed.iter().any(|allowed| allowed.eq_ignore_ascii_case(origin)) {
+        } else if allowed
+            .iter()
+            .any(|allowed| allowed.eq_ignore_ascii_case(origin))
+        {
             Self::Allowed
         } else {
             Self::Foreign
@@ -29,10 +41,15 @@ impl Origin {
 }
 
 fn is_loopback(host: &str) -> bool {
-    let name =
-        host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok())
+        .map_or(host, |(name, _)| name);
     name.eq_ignore_ascii_case("localhost")
-        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+        || name
+            .trim_matches(['[', ']'])
+            .parse::<IpAddr>()
+            .is_ok_and(|ip| ip.is_loopback())
 }
 
 #[cfg(test)]
@@ -45,14 +62,25 @@ mod tests {
             ("http://127.0.0.1:8600", "127.0.0.1:8600", Program, Program),
             ("http://[::1]:8600", "[::1]:8600", Program, Program),
             ("http://localhost", "localhost", Program, Program),
-            ("http://rebound.example:8600", "rebound.example:8600", Foreign, Program),
+            (
+                "http://rebound.example:8600",
+                "rebound.example:8600",
+                Foreign,
+                Program,
+            ),
             ("http://127.0.0.1:3000", "127.0.0.1:8600", Foreign, Foreign),
             ("null", "127.0.0.1:8600", Foreign, Foreign),
             ("https://shop.example", "127.0.0.1:8600", Allowed, Allowed),
-            ("https://shop.example.org", "127.0.0.1:8600", Foreign, Foreign),
+            (
+                "https://shop.example.org",
+                "127.0.0.1:8600",
+                Foreign,
+                Foreign,
+            ),
         ] {
-            let found = [false, true]
-                .map(|token| Origin::of(Some(origin), host, &["https://shop.example".into()], token));
+            let found = [false, true].map(|token| {
+                Origin::of(Some(origin), host, &["https://shop.example".into()], token)
+            });
             assert_eq!(found, [without_token, with_token], "{origin}");
         }
     }

@@ -69,20 +69,35 @@ impl Pace {
         let (busy_until, share) = (Mutex::new(Instant::now()), Share::new_for_client());
         let [own, submitting] =
             [CONNECTION_BUDGET_KIB, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { busy_until, own, all: all.clone(), share, calls, unread, submitting }
+        Self {
+            busy_until,
+            own,
+            all: all.clone(),
+            share,
+            calls,
+            unread,
+            submitting,
+        }
     }
 
     /// Charges a call that arrived at `now` to the rate limit, and returns the time at which it may start.
     fn book(&self, now: Instant) -> Instant {
-        let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy_until = self
+            .busy_until
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         *busy_until = (*busy_until).max(now) + Duration::from_secs(1) / RATE;
         *busy_until - Duration::from_secs(1) * BURST / RATE
     }
 
     /// Takes the memory for a message of `bytes` bytes while its calls are in progress, if there is enough.
     pub(super) fn admit(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
-        let take =
-            |budget: &Arc<Semaphore>| budget.clone().try_acquire_many_owned((bytes >> 10) as u32 + 1).ok();
+        let take = |budget: &Arc<Semaphore>| {
+            budget
+                .clone()
+                .try_acquire_many_owned((bytes >> 10) as u32 + 1)
+                .ok()
+        };
         Some([take(&self.own)?, take(&self.all.0)?])
     }
 
@@ -92,25 +107,53 @@ impl Pace {
         method: &str,
         call: impl Future<Output = MethodResponse>,
     ) -> Result<(MethodResponse, Option<Reservation<Client>>), &'static str> {
-        let (Self { calls, share, unread, submitting, .. }, came) = (self, std::time::Instant::now());
+        let (
+            Self {
+                calls,
+                share,
+                unread,
+                submitting,
+                ..
+            },
+            came,
+        ) = (self, std::time::Instant::now());
         let limited = async {
             let begin = self.book(Instant::now());
             if begin > Instant::now() {
                 tokio::time::sleep_until(begin).await;
             }
             let (is_large, is_submit) = (LARGE.contains(&method), method == SUBMIT);
-            let _building = if is_large { Some(unread.turn_to_build().await) } else { None };
-            let _submitting = if is_submit { submitting.acquire().await.ok() } else { None };
+            let _building = if is_large {
+                Some(unread.turn_to_build().await)
+            } else {
+                None
+            };
+            let _submitting = if is_submit {
+                submitting.acquire().await.ok()
+            } else {
+                None
+            };
             if is_large || is_submit {
                 unread.reserve(SHORT).ok_or(OVER_BUDGET)?;
             }
             let response = share.cover(call).await;
             let length = response.as_json().get().len();
             let may_reject = !is_submit && length > SHORT;
-            Ok((response, may_reject.then(|| unread.reserve(length).ok_or(OVER_BUDGET)).transpose()?))
+            Ok((
+                response,
+                may_reject
+                    .then(|| unread.reserve(length).ok_or(OVER_BUDGET))
+                    .transpose()?,
+            ))
         };
         let outcome = limited.await;
-        calls.record(method, outcome.as_ref().is_ok_and(|(response, _)| response.is_success()), came);
+        calls.record(
+            method,
+            outcome
+                .as_ref()
+                .is_ok_and(|(response, _)| response.is_success()),
+            came,
+        );
         outcome
     }
 }
@@ -126,8 +169,14 @@ mod tests {
     #[tokio::test]
     async fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
-        let (pace, now) =
-            (Pace::new(&RequestBudget::new(), Arc::new(calls), Budget::new().connection()), Instant::now());
+        let (pace, now) = (
+            Pace::new(
+                &RequestBudget::new(),
+                Arc::new(calls),
+                Budget::new().connection(),
+            ),
+            Instant::now(),
+        );
         assert!((0..BURST).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);

@@ -7,16 +7,18 @@ use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::Value;
 use wmall_chain_api::{
-    AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
-    EntryView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView, LookupView, ModuleParameterView,
-    ParametersView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, StatusView,
-    Subject, Submitted, TokenRole, TransactionView, ValidatorsView,
+    AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer,
+    DecodedView, EntryView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView,
+    LookupView, ModuleParameterView, ParametersView, PlaceView, PreviewView, ProofView, ReportView,
+    SimulationView, Stage, StatusView, Subject, Submitted, TokenRole, TransactionView,
+    ValidatorsView,
 };
 use wmall_chain_runtime::members::{MEMBERS, Offices, offices};
 use wmall_chain_runtime::wmall::HANDED_OVER;
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
 use wmall_ledger::{
-    AccountId, AssetId, LedgerEvent, Reader, Receipt, Transaction, TransactionId, council, decode, encode,
+    AccountId, AssetId, LedgerEvent, Reader, Receipt, Transaction, TransactionId, council, decode,
+    encode,
 };
 use wmall_rbft::Sequence;
 
@@ -55,9 +57,14 @@ impl Restricted {
     /// Looks up the offices of the token's account. They hold for one request, or for the life of a WebSocket.
     pub(super) async fn new(api: Api, role: TokenRole) -> RpcResult<Self> {
         let (TokenRole::Holder(account) | TokenRole::Staff(account)) = role else {
-            return Ok(Self { api, viewer: Viewer::default() });
+            return Ok(Self {
+                api,
+                viewer: Viewer::default(),
+            });
         };
-        let read = move |api: Api| offices(Reader(&*api.node.ledger.state()), &account).map_err(unreadable);
+        let read = move |api: Api| {
+            offices(Reader(&*api.node.ledger.state()), &account).map_err(unreadable)
+        };
         let Offices { merchants, governs } = if matches!(role, TokenRole::Staff(_)) {
             api.run_blocking(read).await?
         } else {
@@ -65,7 +72,11 @@ impl Restricted {
         };
         Ok(Self {
             api,
-            viewer: Viewer { accounts: [vec![account], merchants].concat(), governs, is_auditor: false },
+            viewer: Viewer {
+                accounts: [vec![account], merchants].concat(),
+                governs,
+                is_auditor: false,
+            },
         })
     }
 
@@ -77,8 +88,9 @@ impl Restricted {
     /// Signatures are not verified in a simulation, so it would reveal the balances of any sender or fee payer.
     async fn check_draft(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
-        let is_own =
-            |id: AccountId| self.viewer.accounts.contains(&id) || id == council() && self.viewer.governs;
+        let is_own = |id: AccountId| {
+            self.viewer.accounts.contains(&id) || id == council() && self.viewer.governs
+        };
         let sends = is_own(unsigned.sender);
         let pays = unsigned.fee_payer.is_none_or(is_own);
         if sends && pays {
@@ -92,7 +104,8 @@ impl Restricted {
                 // After the handover, members and seats draft measures. Without fees, a sponsor's balance cannot show.
                 let proposes = unsigned.sender == council()
                     && state.get(&HANDED_OVER, &())?.is_some()
-                    && (state.get(&MEMBERS, &own)?.is_some() || state.seats()?.key_of(&own).is_some());
+                    && (state.get(&MEMBERS, &own)?.is_some()
+                        || state.seats()?.key_of(&own).is_some());
                 Ok(proposes && pays || sends && state.parameters()?.fees.fee(1, 1) == 0)
             };
             require(may().map_err(unreadable)?)
@@ -120,13 +133,25 @@ impl Restricted {
             .ok_or_else(denied)?;
         let mut heights = self.api.node.ledger.subscribe();
         drop(heights.wait_for(|_| self.api.is_readable(&place)).await);
-        let block = self.api.node.reader.read_block(Sequence(place.height)).await.map_err(unreadable)?;
-        let (block, viewer, at) = (block.ok_or_else(denied)?, self.viewer.clone(), place.index as usize);
+        let block = self
+            .api
+            .node
+            .reader
+            .read_block(Sequence(place.height))
+            .await
+            .map_err(unreadable)?;
+        let (block, viewer, at) = (
+            block.ok_or_else(denied)?,
+            self.viewer.clone(),
+            place.index as usize,
+        );
         let check = move |_| {
             let all = transactions(&block).map_err(unreadable)?;
             require(
-                viewer.sight(all.get(at).map(|found| &found.unsigned), block.receipts.get(at))
-                    == Sight::Whole,
+                viewer.sight(
+                    all.get(at).map(|found| &found.unsigned),
+                    block.receipts.get(at),
+                ) == Sight::Whole,
             )
         };
         self.api.run_blocking(check).await
@@ -142,15 +167,30 @@ impl Restricted {
     /// Returns the caller's part of a receipt, unless it may see the whole transaction.
     fn part_of(&self, transaction: Option<&Bytes>, receipt: Option<&Bytes>) -> Option<Receipt> {
         let transaction: Option<Transaction> = transaction.and_then(|bytes| decode(&bytes.0).ok());
-        let nothing = Receipt { id: TransactionId([0; 32]), code: 0, fee: 0, events: Vec::new() };
-        let receipt = receipt.and_then(|bytes| decode(&bytes.0).ok()).unwrap_or(nothing);
-        let sight = self.viewer.sight(transaction.as_ref().map(|found| &found.unsigned), Some(&receipt));
+        let nothing = Receipt {
+            id: TransactionId([0; 32]),
+            code: 0,
+            fee: 0,
+            events: Vec::new(),
+        };
+        let receipt = receipt
+            .and_then(|bytes| decode(&bytes.0).ok())
+            .unwrap_or(nothing);
+        let sight = self.viewer.sight(
+            transaction.as_ref().map(|found| &found.unsigned),
+            Some(&receipt),
+        );
         (sight != Sight::Whole).then(|| self.viewer.own_part(&receipt))
     }
 
     fn redact(&self, entry: EntryView) -> EntryView {
-        let Some(part) = self.part_of(Some(&entry.transaction), entry.receipt.as_ref()) else { return entry };
-        let (receipt, decoded) = (Some(Bytes(encode(&part))), Some(DecodedView::new(None, &part)));
+        let Some(part) = self.part_of(Some(&entry.transaction), entry.receipt.as_ref()) else {
+            return entry;
+        };
+        let (receipt, decoded) = (
+            Some(Bytes(encode(&part))),
+            Some(DecodedView::new(None, &part)),
+        );
         EntryView {
             transaction: Bytes(Vec::new()),
             fee: 0,
@@ -168,13 +208,18 @@ impl ChainApiServer for Restricted {
         self.api.status().await
     }
 
-    async fn submit(&self, asked: &Extensions, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>> {
+    async fn submit(
+        &self,
+        asked: &Extensions,
+        transactions: Vec<Bytes>,
+    ) -> RpcResult<Vec<Submitted>> {
         require(!self.viewer.accounts.is_empty())?;
         self.api.submit(asked, transactions).await
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
-        self.checked(self.api.wait(id, until, timeout_ms).await?).await
+        self.checked(self.api.wait(id, until, timeout_ms).await?)
+            .await
     }
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
@@ -188,7 +233,10 @@ impl ChainApiServer for Restricted {
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
         // The reason for a drop can have the sender's nonce or fee.
-        Ok(LookupView { reason: None, ..self.api.lookup(id).await? })
+        Ok(LookupView {
+            reason: None,
+            ..self.api.lookup(id).await?
+        })
     }
 
     /// The proof has the whole batch.
@@ -245,15 +293,20 @@ impl ChainApiServer for Restricted {
 
     async fn state_proof(&self, key: Hex) -> RpcResult<ProofView> {
         let viewer = self.viewer.clone();
-        let check =
-            move |api: Api| viewer.may_prove(&key.0, Reader(&*api.node.ledger.state())).map_err(unreadable);
+        let check = move |api: Api| {
+            viewer
+                .may_prove(&key.0, Reader(&*api.node.ledger.state()))
+                .map_err(unreadable)
+        };
         require(self.api.run_blocking(check).await?)?;
         self.api.state_proof(key).await
     }
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
         // An invalid query goes on, to get its error.
-        require(audience_of_query(&module, &query).is_none_or(|audience| self.viewer.may_see(audience)))?;
+        require(
+            audience_of_query(&module, &query).is_none_or(|audience| self.viewer.may_see(audience)),
+        )?;
         self.api.query(module, query).await
     }
 
@@ -288,15 +341,25 @@ impl ChainApiServer for Restricted {
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
         self.check_subject(&of)?;
         let HistoryView { entries, next } = self.api.history(of, from, limit).await?;
-        Ok(HistoryView { entries: entries.into_iter().map(|entry| self.redact(entry)).collect(), next })
+        Ok(HistoryView {
+            entries: entries
+                .into_iter()
+                .map(|entry| self.redact(entry))
+                .collect(),
+            next,
+        })
     }
 
-    async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
+    async fn activity(
+        &self,
+        of: Feed,
+        filter: ActivityFilter,
+        limit: u32,
+    ) -> RpcResult<ActivityView> {
         let audience = move |api: Api| match of {
             Feed::Account(id) => Ok(Audience::Account(AccountId(id.0))),
-            Feed::Supply(id) => {
-                audience_of_supply(AssetId(id), Reader(&*api.node.ledger.state())).map_err(unreadable)
-            }
+            Feed::Supply(id) => audience_of_supply(AssetId(id), Reader(&*api.node.ledger.state()))
+                .map_err(unreadable),
             Feed::Rates(_) => Ok(Audience::Everyone),
             _ => Ok(Audience::Auditors),
         };
@@ -309,7 +372,9 @@ impl ChainApiServer for Restricted {
                     LedgerEvent::Burn { asset, .. } => Some(asset),
                     _ => crate::index::feeds::basket_move(&event),
                 };
-                let mut sales = decode::<Receipt>(&entry.receipt.0).map_err(rejected)?.events;
+                let mut sales = decode::<Receipt>(&entry.receipt.0)
+                    .map_err(rejected)?
+                    .events;
                 sales.retain(|event| {
                     !part.events.contains(event)
                         && LedgerEvent::of(event)
@@ -353,7 +418,9 @@ impl ChainApiServer for Restricted {
             pending.reject(why).await;
             return Ok(());
         }
-        self.api.stream_history(pending, (of, from), |entry| self.redact(entry)).await
+        self.api
+            .stream_history(pending, (of, from), |entry| self.redact(entry))
+            .await
     }
 
     async fn follow(&self, pending: PendingSubscriptionSink, from: u64) -> SubscriptionResult {

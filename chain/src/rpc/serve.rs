@@ -13,7 +13,9 @@ use jsonrpsee::Extensions;
 use jsonrpsee::core::BoxError;
 use jsonrpsee::core::http_helpers::{HttpError, read_body};
 use jsonrpsee::server::http::{content_type_is_json, response};
-use jsonrpsee::server::{HttpBody, HttpRequest, HttpResponse, Methods, serve_with_graceful_shutdown};
+use jsonrpsee::server::{
+    HttpBody, HttpRequest, HttpResponse, Methods, serve_with_graceful_shutdown,
+};
 use soketto::handshake::http::{Server, is_upgrade_request};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -65,7 +67,12 @@ pub(crate) async fn serve(
     shutdown: Shutdown,
 ) -> Result<(), RunError> {
     let address = config.listen;
-    let access = config.access.as_ref().map(Access::load).transpose().map_err(RunError::Access)?;
+    let access = config
+        .access
+        .as_ref()
+        .map(Access::load)
+        .transpose()
+        .map_err(RunError::Access)?;
     let bound = TcpListener::bind(address).await.and_then(|listener| {
         // Without ICMP, TCP does not learn a tunnel's MTU. These segments fit the smallest one, 1280, also with IPv6.
         if !address.ip().is_loopback() {
@@ -79,8 +86,15 @@ pub(crate) async fn serve(
     let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
     let budget = Arc::new(Budget::new());
     let (access, allowed_origins) = (access.map(Arc::new), config.allowed_origins.clone().into());
-    let endpoint =
-        Endpoint { access, api, budget, shutdown, allowed_origins, room: RequestBudget::new(), calls };
+    let endpoint = Endpoint {
+        access,
+        api,
+        budget,
+        shutdown,
+        allowed_origins,
+        room: RequestBudget::new(),
+        calls,
+    };
     tokio::spawn(async move { endpoint.shutdown.or(accept(&listener, &endpoint)).await });
     Ok(())
 }
@@ -89,7 +103,9 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
     let room = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
         // At the limit, new connections wait in the kernel's accept queue.
-        let Ok(place) = room.clone().acquire_owned().await else { return };
+        let Ok(place) = room.clone().acquire_owned().await else {
+            return;
+        };
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
@@ -109,7 +125,9 @@ impl Endpoint {
     async fn welcome(self, stream: TcpStream, place: OwnedSemaphorePermit) {
         // A failure only makes short responses slower.
         let _ = stream.set_nodelay(true);
-        let Some(access) = self.access.clone() else { return self.answer(stream, place).await };
+        let Some(access) = self.access.clone() else {
+            return self.answer(stream, place).await;
+        };
         match tokio::time::timeout(HANDSHAKE, access.tls().accept(stream)).await {
             Ok(Ok(stream)) => self.answer(stream, place).await,
             Ok(Err(why)) => tracing::debug!(
@@ -127,11 +145,21 @@ impl Endpoint {
         place: OwnedSemaphorePermit,
     ) {
         let unread = self.budget.connection();
-        let stream = Metered { stream, unread: unread.clone() };
-        let methods: Methods = Api { unread: Some(unread.clone()), ..self.api.clone() }.into_rpc().into();
+        let stream = Metered {
+            stream,
+            unread: unread.clone(),
+        };
+        let methods: Methods = Api {
+            unread: Some(unread.clone()),
+            ..self.api.clone()
+        }
+        .into_rpc()
+        .into();
         let pace = Pace::new(&self.room, self.calls.clone(), unread.clone());
-        let (dispatcher, shutdown) =
-            (Arc::new(Dispatcher::new(methods, pace, unread.clone())), self.shutdown.clone());
+        let (dispatcher, shutdown) = (
+            Arc::new(Dispatcher::new(methods, pace, unread.clone())),
+            self.shutdown.clone(),
+        );
         let connection = Arc::new(Connection {
             endpoint: self,
             dispatcher,
@@ -167,22 +195,39 @@ struct Connection {
 }
 
 impl Connection {
-    async fn respond(self: Arc<Self>, request: HttpRequest<Incoming>) -> Result<HttpResponse, BoxError> {
-        let text =
-            |name| request.headers().get(name).map(|value: &HeaderValue| value.to_str().unwrap_or_default());
-        let Endpoint { allowed_origins, access, .. } = &self.endpoint;
+    async fn respond(
+        self: Arc<Self>,
+        request: HttpRequest<Incoming>,
+    ) -> Result<HttpResponse, BoxError> {
+        let text = |name| {
+            request
+                .headers()
+                .get(name)
+                .map(|value: &HeaderValue| value.to_str().unwrap_or_default())
+        };
+        let Endpoint {
+            allowed_origins,
+            access,
+            ..
+        } = &self.endpoint;
         let origin = Origin::of(
             text(header::ORIGIN),
             text(header::HOST).unwrap_or_default(),
             allowed_origins,
             access.is_some(),
         );
-        let page = request.headers().get(header::ORIGIN).filter(|_| origin == Origin::Allowed).cloned();
+        let page = request
+            .headers()
+            .get(header::ORIGIN)
+            .filter(|_| origin == Origin::Allowed)
+            .cloned();
         let mut response = if page.is_some() && request.method() == Method::OPTIONS {
             no_content()
         } else {
             match self.caller(origin, text(header::AUTHORIZATION)).await {
-                Ok(caller) if is_upgrade_request(&request) => return Ok(self.upgrade(request, caller)),
+                Ok(caller) if is_upgrade_request(&request) => {
+                    return Ok(self.upgrade(request, caller));
+                }
                 Ok(caller) => self.post(request, &caller).await,
                 Err((status, why)) => {
                     self.refusal.notify_one();
@@ -223,23 +268,36 @@ impl Connection {
             None => Some((Source::default(), TokenRole::Auditor)),
         };
         let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
-        let ((source, role), mut caller) =
-            (admitted.ok_or((StatusCode::UNAUTHORIZED, why))?, Extensions::new());
+        let ((source, role), mut caller) = (
+            admitted.ok_or((StatusCode::UNAUTHORIZED, why))?,
+            Extensions::new(),
+        );
         if let Some(token) = &source.0 {
             self.unread.set_token(token.clone());
         }
         caller.insert(source);
-        let api = Api { unread: Some(self.unread.clone()), ..self.endpoint.api.clone() };
+        let api = Api {
+            unread: Some(self.unread.clone()),
+            ..self.endpoint.api.clone()
+        };
         if role == TokenRole::Operator {
             caller.insert(Operator);
         }
         match role {
             TokenRole::Operator | TokenRole::Auditor => drop(caller.insert(api)),
             role => {
-                let unreadable =
-                    |_| (StatusCode::SERVICE_UNAVAILABLE, "this validator cannot read its state");
-                caller
-                    .insert(Methods::from(Restricted::new(api, role).await.map_err(unreadable)?.into_rpc()));
+                let unreadable = |_| {
+                    (
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        "this validator cannot read its state",
+                    )
+                };
+                caller.insert(Methods::from(
+                    Restricted::new(api, role)
+                        .await
+                        .map_err(unreadable)?
+                        .into_rpc(),
+                ));
             }
         }
         Ok(caller)
@@ -261,12 +319,19 @@ impl Connection {
         text.map_or_else(no_content, response::ok_response)
     }
 
-    fn upgrade(self: Arc<Self>, request: HttpRequest<Incoming>, caller: Extensions) -> HttpResponse {
+    fn upgrade(
+        self: Arc<Self>,
+        request: HttpRequest<Incoming>,
+        caller: Extensions,
+    ) -> HttpResponse {
         let mut handshake = Server::new();
         let accepted = match handshake.receive_request(&request) {
             Ok(accepted) => accepted.map(|()| HttpBody::empty()),
             Err(why) => {
-                return refused(StatusCode::BAD_REQUEST, &format!("invalid WebSocket handshake: {why}"));
+                return refused(
+                    StatusCode::BAD_REQUEST,
+                    &format!("invalid WebSocket handshake: {why}"),
+                );
             }
         };
         // The task keeps the connection's slot.
@@ -274,7 +339,12 @@ impl Connection {
             if let Ok(upgraded) = hyper::upgrade::on(request).await {
                 self.endpoint
                     .shutdown
-                    .or(websocket::serve(handshake, upgraded, self.dispatcher.clone(), caller))
+                    .or(websocket::serve(
+                        handshake,
+                        upgraded,
+                        self.dispatcher.clone(),
+                        caller,
+                    ))
                     .await;
             }
             drop(self);

@@ -18,15 +18,27 @@ impl Api {
     /// Returns the validator's status, on which RPC, metrics and readiness are all based.
     pub(crate) fn view(&self) -> StatusView {
         let (heights, consensus) = (self.node.ledger.heights(), self.node.consensus.report());
-        let connected = self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
-        let stalled_ms = self.stalled_since().map_or(0, |since| since.elapsed().as_millis() as u64);
+        let connected =
+            self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
+        let stalled_ms = self
+            .stalled_since()
+            .map_or(0, |since| since.elapsed().as_millis() as u64);
         let block_time_ms = self.node.ledger.state().head().time.0;
-        let protocol = self.node.ledger.state().with_next_rules(|state| Reader(state).protocol()).ok();
+        let protocol = self
+            .node
+            .ledger
+            .state()
+            .with_next_rules(|state| Reader(state).protocol())
+            .ok();
         let (underbacked_assets, overdue_merchants) =
             self.defaults(block_time_ms.max(wmall_runtime::clock::now_ms()));
         let (seated_offenders, storage_unattested) = self.open_duties();
         let pool = self.node.mempool.len() as u64;
-        let Release { version, oldest_level, newest_level } = Release::own();
+        let Release {
+            version,
+            oldest_level,
+            newest_level,
+        } = Release::own();
         StatusView {
             name: self.name.clone(),
             chain: self.node.ledger.chain.0.into(),
@@ -51,7 +63,11 @@ impl Api {
                 of: step.now.of,
                 seconds_left: step.left().map(|left| left.as_secs()),
             }),
-            release: Some(ReleaseView { version, oldest_level, newest_level }),
+            release: Some(ReleaseView {
+                version,
+                oldest_level,
+                newest_level,
+            }),
             clock_ahead_ms: consensus.ahead_ms,
             chain_time_ahead_ms: block_time_ms.saturating_sub(wmall_runtime::clock::now_ms()),
             stalled_ms,
@@ -59,9 +75,20 @@ impl Api {
             rejoin: (consensus.has_lost_votes && consensus.seat.is_some()).then(|| self.rejoin()),
             adopting_height: self.node.consensus.adopting(),
             fork: self.node.ledger.fork().map(str::to_string),
-            archive: self.node.reader.pruned.as_ref().map(|_| self.node.archive.archive_view()),
+            archive: self
+                .node
+                .reader
+                .pruned
+                .as_ref()
+                .map(|_| self.node.archive.archive_view()),
             height_from_archive: self.node.sync.height_from_archive(),
-            followers: self.node.peers.connected_followers().into_iter().map(Hex).collect(),
+            followers: self
+                .node
+                .peers
+                .connected_followers()
+                .into_iter()
+                .map(Hex)
+                .collect(),
             followers_open: self.node.peers.followers.is_open(),
             underbacked_assets,
             overdue_merchants,
@@ -79,10 +106,16 @@ impl Api {
     /// Returns the underbacked assets of the basket, and the first merchants with an overdue shortfall.
     fn defaults(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
         let state = self.node.ledger.state();
-        let basket = reserve::basket(Reader(&*state), now_ms).into_iter().flatten();
-        let underbacked =
-            basket.filter(|held| held.value < held.listing.minted).map(|held| held.listing.asset.0);
-        let overdue = settlement::overdue(Reader(&*state), now_ms).into_iter().flatten().take(10);
+        let basket = reserve::basket(Reader(&*state), now_ms)
+            .into_iter()
+            .flatten();
+        let underbacked = basket
+            .filter(|held| held.value < held.listing.minted)
+            .map(|held| held.listing.asset.0);
+        let overdue = settlement::overdue(Reader(&*state), now_ms)
+            .into_iter()
+            .flatten()
+            .take(10);
         (underbacked.collect(), overdue.collect())
     }
 
@@ -91,12 +124,21 @@ impl Api {
         let state = self.node.ledger.state();
         let state = Reader(&*state);
         let keys = state.seats().into_iter().flat_map(|seats| seats.keys);
-        let offenders = keys.filter(|key| state.get(&gov::OFFENDERS, key).is_ok_and(|found| found.is_some()));
-        (offenders.map(Hex).collect(), rewards::is_unattested(state).unwrap_or(false))
+        let offenders = keys.filter(|key| {
+            state
+                .get(&gov::OFFENDERS, key)
+                .is_ok_and(|found| found.is_some())
+        });
+        (
+            offenders.map(Hex).collect(),
+            rewards::is_unattested(state).unwrap_or(false),
+        )
     }
 
     fn stalled_since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.stalled_since.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stalled_since
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts, continues or ends a period in which transactions wait without a new block.
@@ -121,8 +163,12 @@ impl Api {
         // validator that rejoins.
         let is_accepted =
             |next: &wmall_ledger::NextSeats| next.rejoined.iter().any(|(key, _)| *key == self.key);
-        let seats =
-            Reader(&*state).seats().ok().filter(|seats| !seats.next.as_ref().is_some_and(is_accepted));
-        RejoinView { wait_ms: seats.map_or(0, |seats| seats.next_rejoin().0.saturating_sub(now.0)) }
+        let seats = Reader(&*state)
+            .seats()
+            .ok()
+            .filter(|seats| !seats.next.as_ref().is_some_and(is_accepted));
+        RejoinView {
+            wait_ms: seats.map_or(0, |seats| seats.next_rejoin().0.saturating_sub(now.0)),
+        }
     }
 }

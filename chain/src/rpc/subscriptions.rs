@@ -33,7 +33,11 @@ impl Api {
         let id = serde_json::to_string(&sink.subscription_id())?;
         let length = ENVELOPE.len() + sink.method_name().len() + id.len() + result.get().len();
         let sent = async {
-            while self.unread.as_ref().is_some_and(|unread| !unread.try_charge(length)) {
+            while self
+                .unread
+                .as_ref()
+                .is_some_and(|unread| !unread.try_charge(length))
+            {
                 tokio::time::sleep(RETRY).await;
             }
             sink.send(SubscriptionMessage::from(result)).await.ok()
@@ -71,13 +75,26 @@ impl Api {
                     Some(unread) => Some(unread.turn_to_build().await),
                     None => None,
                 };
-                let page = index.clone().history(&self.node.reader, (of.clone(), next), MAX_PER_CALL);
+                let page =
+                    index
+                        .clone()
+                        .history(&self.node.reader, (of.clone(), next), MAX_PER_CALL);
                 let page = self.subscribers.cover(page).await?;
                 drop(building);
                 // The page stays in memory until its last entry is sent. It has each transaction twice.
-                let bytes = page.entries.iter().map(|entry| 2 * entry.transaction.0.len()).sum();
-                let reserve = |unread: &Unread| unread.reserve(bytes).ok_or_else(|| too_slow(next.height));
-                let _held = self.unread.as_deref().filter(|_| bytes > 0).map(reserve).transpose()?;
+                let bytes = page
+                    .entries
+                    .iter()
+                    .map(|entry| 2 * entry.transaction.0.len())
+                    .sum();
+                let reserve =
+                    |unread: &Unread| unread.reserve(bytes).ok_or_else(|| too_slow(next.height));
+                let _held = self
+                    .unread
+                    .as_deref()
+                    .filter(|_| bytes > 0)
+                    .map(reserve)
+                    .transpose()?;
                 let is_last = page.entries.len() < MAX_PER_CALL;
                 for entry in page.entries.into_iter().map(&redact) {
                     self.notify(&sink, &entry, entry.place.height).await?;
@@ -106,7 +123,9 @@ impl Api {
         loop {
             let stable = heights.borrow_and_update().stable;
             while next <= stable {
-                let Some(block) = self.subscribers.cover(self.block_at(next)).await? else { break };
+                let Some(block) = self.subscribers.cover(self.block_at(next)).await? else {
+                    break;
+                };
                 self.notify(&sink, &block, next).await?;
                 next += 1;
             }

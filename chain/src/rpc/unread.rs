@@ -21,7 +21,13 @@ use wmall_transport::{Reservation, Room};
 
 const MIB: u64 = 1 << 20;
 /// Limits on the unread response bytes, in total and per client. The largest response is 64 MiB.
-const BYTES: Bounds = Bounds { room: 256 * MIB, most: 80 * MIB, kept: 64 * MIB, first: MIB, reserve: 0 };
+const BYTES: Bounds = Bounds {
+    room: 256 * MIB,
+    most: 80 * MIB,
+    kept: 64 * MIB,
+    first: MIB,
+    reserve: 0,
+};
 /// A connection's requests are not read while it has this many unread response bytes, or unread responses.
 const BACKLOG_BYTES: usize = 1 << 20;
 const BACKLOG_RESPONSES: usize = 1024;
@@ -64,8 +70,15 @@ impl Budget {
             is_closed: false,
             wakers: [None, None],
         };
-        let building = [Arc::new(Semaphore::new(BUILDING_EACH)), self.building.clone()];
-        let unread = Arc::new(Unread { budget: self.bytes.clone(), building, queue: Mutex::new(queue) });
+        let building = [
+            Arc::new(Semaphore::new(BUILDING_EACH)),
+            self.building.clone(),
+        ];
+        let unread = Arc::new(Unread {
+            budget: self.bytes.clone(),
+            building,
+            queue: Mutex::new(queue),
+        });
         tokio::spawn(close_when_stalled(Arc::downgrade(&unread)));
         unread
     }
@@ -102,14 +115,19 @@ impl Queue {
     fn close(&mut self) {
         (self.is_closed, self.bytes) = (true, 0);
         self.responses.clear();
-        self.wakers.iter_mut().filter_map(Option::take).for_each(Waker::wake);
+        self.wakers
+            .iter_mut()
+            .filter_map(Option::take)
+            .for_each(Waker::wake);
     }
 }
 
 async fn close_when_stalled(unread: Weak<Unread>) {
     loop {
         tokio::time::sleep(STALL / 4).await;
-        let Some(unread) = unread.upgrade() else { return };
+        let Some(unread) = unread.upgrade() else {
+            return;
+        };
         let mut queue = unread.queue();
         if queue.bytes > 0 && queue.progress.elapsed() >= STALL {
             tracing::info!(
@@ -134,18 +152,26 @@ impl Unread {
     /// Reserves `bytes` until the result is dropped. Returns `None` if a budget is exhausted.
     pub(super) fn reserve(&self, bytes: usize) -> Option<Reservation<Client>> {
         let queue = self.queue();
-        self.budget.try_take(queue.client.clone(), false, bytes as u64).ok().filter(|_| !queue.is_closed)
+        self.budget
+            .try_take(queue.client.clone(), false, bytes as u64)
+            .ok()
+            .filter(|_| !queue.is_closed)
     }
 
     /// Waits for a turn to build a large response.
     pub(super) async fn turn_to_build(&self) -> [Option<OwnedSemaphorePermit>; 2] {
         let [own, all] = self.building.clone();
-        [own.acquire_owned().await.ok(), all.acquire_owned().await.ok()]
+        [
+            own.acquire_owned().await.ok(),
+            all.acquire_owned().await.ok(),
+        ]
     }
 
     /// Charges a message that is about to be sent. Returns false, and charges nothing, if it does not fit.
     pub(super) fn try_charge(&self, length: usize) -> bool {
-        self.reserve(length).map(|reservation| self.push(length, reservation)).is_some()
+        self.reserve(length)
+            .map(|reservation| self.push(length, reservation))
+            .is_some()
     }
 
     /// Charges a short message that must be sent whatever the budget says.
@@ -184,7 +210,10 @@ impl Unread {
             *left -= written;
         }
         if !queue.has_backlog() {
-            queue.wakers[READER].take().into_iter().for_each(Waker::wake);
+            queue.wakers[READER]
+                .take()
+                .into_iter()
+                .for_each(Waker::wake);
         }
     }
 
@@ -206,7 +235,11 @@ impl Unread {
             }
             must_wait
         };
-        if must_wait { Poll::Pending } else { io(context) }
+        if must_wait {
+            Poll::Pending
+        } else {
+            io(context)
+        }
     }
 }
 
@@ -229,27 +262,38 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(READER, context, |context| Pin::new(stream).poll_read(context, buffer))
+        unread.poll(READER, context, |context| {
+            Pin::new(stream).poll_read(context, buffer)
+        })
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let Self { stream, unread } = self.get_mut();
-        let written =
-            ready!(unread.poll(WRITER, context, |context| Pin::new(stream).poll_write(context, bytes)))?;
+        let written = ready!(unread.poll(WRITER, context, |context| {
+            Pin::new(stream).poll_write(context, bytes)
+        }))?;
         unread.record_written(written);
         Poll::Ready(Ok(written))
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(WRITER, context, |context| Pin::new(stream).poll_flush(context))
+        unread.poll(WRITER, context, |context| {
+            Pin::new(stream).poll_flush(context)
+        })
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(WRITER, context, |context| Pin::new(stream).poll_shutdown(context))
+        unread.poll(WRITER, context, |context| {
+            Pin::new(stream).poll_shutdown(context)
+        })
     }
 }
 
@@ -270,11 +314,23 @@ mod tests {
     async fn budgets_hold_per_token_and_globally_and_leave_room_for_small_responses() {
         let budget = Budget::new();
         let connections: Vec<_> = (0..6).map(|_| budget.connection()).collect();
-        connections[..2].iter().for_each(|unread| unread.set_token("shop".into()));
-        assert_eq!(connections[..5].iter().map(|unread| fill(unread)).collect::<Vec<_>>(), [8, 0, 8, 3, 0]);
+        connections[..2]
+            .iter()
+            .for_each(|unread| unread.set_token("shop".into()));
+        assert_eq!(
+            connections[..5]
+                .iter()
+                .map(|unread| fill(unread))
+                .collect::<Vec<_>>(),
+            [8, 0, 8, 3, 0]
+        );
         assert!(connections[5].try_charge(100_000));
         connections[0].record_written(LARGE + 9);
-        assert_eq!(fill(&connections[1]), 0, "one byte of the response is unwritten");
+        assert_eq!(
+            fill(&connections[1]),
+            0,
+            "one byte of the response is unwritten"
+        );
         connections[0].record_written(1);
         assert_eq!(fill(&connections[1]), 1);
         connections[0].queue().close();
@@ -283,8 +339,12 @@ mod tests {
 
     #[tokio::test]
     async fn requests_are_not_read_while_responses_are_backed_up() {
-        let (unread, (stream, mut client)) = (Budget::new().connection(), tokio::io::duplex(2 * LARGE));
-        let mut server = Metered { stream, unread: unread.clone() };
+        let (unread, (stream, mut client)) =
+            (Budget::new().connection(), tokio::io::duplex(2 * LARGE));
+        let mut server = Metered {
+            stream,
+            unread: unread.clone(),
+        };
         client.write_all(b"x").await.unwrap();
         assert!(unread.try_charge(LARGE));
         assert!(server.read_u8().now_or_never().is_none());

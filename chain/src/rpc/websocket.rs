@@ -81,9 +81,12 @@ async fn read(
         let received = receiver.receive(&mut message).await;
         while calls.try_join_next().is_some() {}
         match received {
-            Ok(Incoming::Data(_)) => {
-                drop(calls.spawn(respond(message, outgoing.clone(), dispatcher.clone(), caller.clone())))
-            }
+            Ok(Incoming::Data(_)) => drop(calls.spawn(respond(
+                message,
+                outgoing.clone(),
+                dispatcher.clone(),
+                caller.clone(),
+            ))),
             Ok(Incoming::Pong(_)) => {}
             Err(Error::MessageTooLarge { .. }) => {
                 let response = failure("null", reject_too_big_request(MAX_REQUEST as u32));
@@ -102,7 +105,9 @@ async fn respond(
     caller: Extensions,
 ) -> Option<()> {
     let mut subscription = None;
-    let response = dispatcher.handle(&message, &caller, Some(&mut subscription)).await?;
+    let response = dispatcher
+        .handle(&message, &caller, Some(&mut subscription))
+        .await?;
     drop(message);
     outgoing.send(response).await.ok()?;
     loop {

@@ -40,7 +40,10 @@ impl HeldBatch {
     /// Decodes a batch whose transactions were already verified on receipt.
     pub(crate) fn new(batch: Batch) -> Result<Self, Malformed> {
         let transactions = read_batch(&batch.payload)?;
-        Ok(Self { batch, transactions })
+        Ok(Self {
+            batch,
+            transactions,
+        })
     }
 }
 
@@ -80,7 +83,13 @@ impl AsRef<[u8]> for SharedMessage {
 
 impl Stored {
     fn new(place: Place, content: Option<Arc<HeldBatch>>) -> Self {
-        Self { place, is_open: content.is_some(), content, message: Weak::new(), id_prefixes: None }
+        Self {
+            place,
+            is_open: content.is_some(),
+            content,
+            message: Weak::new(),
+            id_prefixes: None,
+        }
     }
 
     fn bytes_in_memory(&self) -> usize {
@@ -122,7 +131,9 @@ impl Table {
 
     /// Marks a batch as open and caches its content if it fits. With `None`, closes the batch and evicts it.
     fn set_content(&mut self, digest: &Digest, content: Option<Arc<HeldBatch>>) {
-        let Some(stored) = self.stored.get_mut(digest) else { return };
+        let Some(stored) = self.stored.get_mut(digest) else {
+            return;
+        };
         lower(&mut self.in_memory, stored.bytes_in_memory());
         stored.is_open = content.is_some();
         stored.id_prefixes.take_if(|_| content.is_none());
@@ -140,7 +151,9 @@ impl Table {
     }
 
     fn remove(&mut self, digest: &Digest) {
-        let Some(stored) = self.stored.remove(digest) else { return };
+        let Some(stored) = self.stored.remove(digest) else {
+            return;
+        };
         lower(&mut self.in_memory, stored.bytes_in_memory());
         if let Some(wanted) = self.segments.get_mut(&stored.place.segment) {
             lower(wanted, 1);
@@ -154,14 +167,26 @@ impl BatchLog {
         let mut table = Table::default();
         let options = options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
         let journal = Journal::open(disk, options, |found| {
-            let digest = Digest(found.meta.try_into().map_err(|_| "batch record has no valid digest")?);
+            let digest = Digest(
+                found
+                    .meta
+                    .try_into()
+                    .map_err(|_| "batch record has no valid digest")?,
+            );
             let (segment, payload) = (found.position.segment, found.payload_offset);
-            let place = Place { segment, payload, length: found.payload_length as usize };
+            let place = Place {
+                segment,
+                payload,
+                length: found.payload_length as usize,
+            };
             table.insert(digest, Stored::new(place, None));
             Ok(())
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
-        Ok(Self { journal, table: Arc::new(Mutex::new(table)) })
+        Ok(Self {
+            journal,
+            table: Arc::new(Mutex::new(table)),
+        })
     }
 
     /// Stores a batch whose transactions have been verified. Calls `done` once the batch is durable or the
@@ -172,10 +197,20 @@ impl BatchLog {
         batch: Batch,
         done: impl FnOnce(Result<(), AppendError>) + Send + 'static,
     ) {
-        let (table, meta, payload) = (self.table.clone(), digest.0.to_vec(), Bytes::from(encode(&batch)));
+        let (table, meta, payload) = (
+            self.table.clone(),
+            digest.0.to_vec(),
+            Bytes::from(encode(&batch)),
+        );
         let length = payload.len();
         // Batches are rarely read back from disk.
-        let record = Record { kind: BATCH, meta, payload: vec![payload], cold: true, ..Record::default() };
+        let record = Record {
+            kind: BATCH,
+            meta,
+            payload: vec![payload],
+            cold: true,
+            ..Record::default()
+        };
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
         self.journal.append(vec![record], move |written| {
@@ -183,9 +218,16 @@ impl BatchLog {
             let held = written.map(|positions| (positions.first().copied(), HeldBatch::new(batch)));
             let outcome = held.map(|(position, held)| match held {
                 Ok(held) => {
-                    let position = position.unwrap_or(Position { segment: 0, offset: 0 });
+                    let position = position.unwrap_or(Position {
+                        segment: 0,
+                        offset: 0,
+                    });
                     let payload = Journal::payload_offset(position, digest.0.len());
-                    let place = Place { segment: position.segment, payload, length };
+                    let place = Place {
+                        segment: position.segment,
+                        payload,
+                        length,
+                    };
                     // The consensus engine inspects the batch next, and then decides whether it stays cached.
                     lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
                 }
@@ -218,14 +260,20 @@ impl BatchLog {
 
     /// Returns a stored batch, encoded as a message for a peer. May read from disk.
     pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
-        let from_disk = || Some(self.share(digest, &self.read(digest, self.stored(digest)?.place)?));
+        let from_disk =
+            || Some(self.share(digest, &self.read(digest, self.stored(digest)?.place)?));
         self.message_in_memory(digest).or_else(from_disk)
     }
 
     /// Like [`Self::message`], but returns `None` instead of reading from disk.
     pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
-        let Stored { content, message, .. } = self.stored(digest)?;
-        message.upgrade().map(SharedMessage::bytes).or_else(|| Some(self.share(digest, &content?.batch)))
+        let Stored {
+            content, message, ..
+        } = self.stored(digest)?;
+        message
+            .upgrade()
+            .map(SharedMessage::bytes)
+            .or_else(|| Some(self.share(digest, &content?.batch)))
     }
 
     /// Encodes a batch as a message. All peers share the one copy for as long as a send is in flight.
@@ -246,8 +294,19 @@ impl BatchLog {
         lock(&self.table).stored.get(digest).cloned()
     }
 
-    fn read(&self, digest: &Digest, Place { segment, payload, length }: Place) -> Option<Batch> {
-        let read = self.journal.read_vec(segment, payload, length).map_err(|e| e.to_string());
+    fn read(
+        &self,
+        digest: &Digest,
+        Place {
+            segment,
+            payload,
+            length,
+        }: Place,
+    ) -> Option<Batch> {
+        let read = self
+            .journal
+            .read_vec(segment, payload, length)
+            .map_err(|e| e.to_string());
         let batch = read.and_then(|bytes| decode::<Batch>(&bytes).map_err(|e| e.to_string()));
         let batch = batch.and_then(|batch| match batch.digest() == *digest {
             true => Ok(batch),
@@ -281,19 +340,34 @@ impl BatchLog {
 
     /// Searches the open batches for a transaction.
     pub(crate) fn find_open(&self, id: &TransactionId) -> Option<Unsigned> {
-        let prefix = |id: &TransactionId| id.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        let prefix = |id: &TransactionId| {
+            id.0.first_chunk()
+                .map_or(0, |bytes| u64::from_le_bytes(*bytes))
+        };
         self.open_digests().into_iter().find_map(|digest| {
             let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
                 let held = self.get(&digest)?;
-                let prefixes: Arc<[u64]> =
-                    held.transactions.iter().map(|t| prefix(&t.unsigned.id())).collect();
+                let prefixes: Arc<[u64]> = held
+                    .transactions
+                    .iter()
+                    .map(|t| prefix(&t.unsigned.id()))
+                    .collect();
                 let mut table = lock(&self.table);
-                table.stored.get_mut(&digest).filter(|stored| stored.is_open)?.id_prefixes =
-                    Some(prefixes.clone());
+                table
+                    .stored
+                    .get_mut(&digest)
+                    .filter(|stored| stored.is_open)?
+                    .id_prefixes = Some(prefixes.clone());
                 Some(prefixes)
             })?;
-            let held = prefixes.contains(&prefix(id)).then(|| self.get(&digest))??;
-            held.transactions.iter().map(|t| &t.unsigned).find(|unsigned| unsigned.id() == *id).cloned()
+            let held = prefixes
+                .contains(&prefix(id))
+                .then(|| self.get(&digest))??;
+            held.transactions
+                .iter()
+                .map(|t| &t.unsigned)
+                .find(|unsigned| unsigned.id() == *id)
+                .cloned()
         })
     }
 
@@ -306,7 +380,9 @@ impl BatchLog {
     /// more.
     pub(crate) fn unload(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
-        digests.iter().for_each(|digest| table.set_content(digest, None));
+        digests
+            .iter()
+            .for_each(|digest| table.set_content(digest, None));
     }
 
     /// Removes batches, and deletes the old journal segments that no longer hold a live batch.
@@ -314,8 +390,13 @@ impl BatchLog {
         let mut table = lock(&self.table);
         digests.iter().for_each(|digest| table.remove(digest));
         let newest = self.newest();
-        let newest = table.storing.first_key_value().map_or(newest, |(oldest, _)| newest.min(*oldest));
-        let empty = table.segments.extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
+        let newest = table
+            .storing
+            .first_key_value()
+            .map_or(newest, |(oldest, _)| newest.min(*oldest));
+        let empty = table
+            .segments
+            .extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
         for (segment, _) in empty.collect::<Vec<_>>() {
             if let Err(error) = self.journal.retire(segment) {
                 tracing::warn!(
@@ -342,20 +423,32 @@ mod tests {
         let (chain, key) = (ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
         let log = BatchLog::open(Arc::new(SimDisk::new()), &chain).unwrap();
         let add = |nonce| {
-            let body = wmall_ledger::Body { module: 9, payload: vec![7; MEMORY_BYTES / 4 - 1000] };
-            let payload = join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
+            let body = wmall_ledger::Body {
+                module: 9,
+                payload: vec![7; MEMORY_BYTES / 4 - 1000],
+            };
+            let payload =
+                join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
             let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
             let (digest, (sender, stored)) = (batch.digest(), std::sync::mpsc::channel());
-            log.store(digest, batch, move |written| sender.send(written.is_ok()).unwrap());
+            log.store(digest, batch, move |written| {
+                sender.send(written.is_ok()).unwrap()
+            });
             assert!(stored.recv().unwrap());
             log.load(&digest, log.get(&digest).unwrap());
             digest
         };
         let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
         let all = [0, 1, 2, 3, 4].map(add);
-        assert_eq!((all.map(is_in_memory), log.open_digests().len()), ([true, true, true, true, false], 5));
+        assert_eq!(
+            (all.map(is_in_memory), log.open_digests().len()),
+            ([true, true, true, true, false], 5)
+        );
         assert_eq!(log.get(&all[4]).unwrap().transactions[0].unsigned.nonce, 4);
-        let (first, second) = (log.message(&all[4]).unwrap(), log.message_in_memory(&all[4]).unwrap());
+        let (first, second) = (
+            log.message(&all[4]).unwrap(),
+            log.message_in_memory(&all[4]).unwrap(),
+        );
         assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
         drop((first, second));
         assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
@@ -366,15 +459,25 @@ mod tests {
 
     #[test]
     fn closed_batch_is_not_cached_but_stays_readable() {
-        let (disk, chain, key) = (SimDisk::new(), ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
-        let body = UserRecord { topic: "t".into(), data: vec![7; 1000] }.body();
+        let (disk, chain, key) = (
+            SimDisk::new(),
+            ChainId(Digest([3; 32])),
+            KeyFile::generate().unwrap(),
+        );
+        let body = UserRecord {
+            topic: "t".into(),
+            data: vec![7; 1000],
+        }
+        .body();
         let transaction = key.sign(Unsigned::new(&chain, key.account(), 0, 1000, body));
         let payload = join_batch(std::slice::from_ref(&transaction));
         let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
         let digest = batch.digest();
         let log = BatchLog::open(Arc::new(disk.clone()), &chain).unwrap();
         let (sender, stored) = std::sync::mpsc::channel();
-        log.store(digest, batch.clone(), move |written| sender.send(written.is_ok()).unwrap());
+        log.store(digest, batch.clone(), move |written| {
+            sender.send(written.is_ok()).unwrap()
+        });
         assert!(stored.recv().unwrap());
         assert_eq!(log.open_digests().len(), 1);
         log.unload(&[digest]);
@@ -383,7 +486,10 @@ mod tests {
             let held = log.get(&digest).unwrap();
             held.batch == batch && held.transactions == [transaction.clone()]
         };
-        assert!(is_whole(&log) && log.open_digests().is_empty(), "whoever reads it keeps nothing in memory");
+        assert!(
+            is_whole(&log) && log.open_digests().is_empty(),
+            "whoever reads it keeps nothing in memory"
+        );
         drop(log);
         let log = BatchLog::open(Arc::new(disk), &chain).unwrap();
         assert_eq!((log.all(), log.open_digests().len()), (vec![digest], 0));

@@ -125,11 +125,15 @@ impl Subtrees for IndexSubtrees<'_> {
         let key = subtree_key(id);
         let bytes = match self.changes.get(&key) {
             Some(changed) => changed.clone(),
-            None => self.index.get(&key).map_err(|e| StateError(e.to_string()))?,
+            None => self
+                .index
+                .get(&key)
+                .map_err(|e| StateError(e.to_string()))?,
         };
         let root = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        root.map(Digest)
-            .ok_or_else(|| StateError("a subtree of the history tree is missing from the block index".into()))
+        root.map(Digest).ok_or_else(|| {
+            StateError("a subtree of the history tree is missing from the block index".into())
+        })
     }
 }
 
@@ -143,12 +147,18 @@ fn enter(
     let add = |changes: &mut Changes, count: u64, hash: &Digest| {
         let subtrees = IndexSubtrees { index, changes };
         let full = grow(&subtrees, count, hash).map_err(|e| StoreError(e.to_string()))?;
-        changes.extend(full.into_iter().map(|(id, root)| (subtree_key(id), Some(root.0.to_vec()))));
+        changes.extend(
+            full.into_iter()
+                .map(|(id, root)| (subtree_key(id), Some(root.0.to_vec()))),
+        );
         Ok::<(), StoreError>(())
     };
     add(&mut changes, height, &place.hash)?;
     changes.insert(place_key(height), Some(encode(&place)));
-    changes.insert(REPLAY_FROM.to_vec(), Some(encode(&(position.segment, position.offset))));
+    changes.insert(
+        REPLAY_FROM.to_vec(),
+        Some(encode(&(position.segment, position.offset))),
+    );
     index.apply(&changes)
 }
 
@@ -166,9 +176,12 @@ impl BlockLog {
         let unreadable = |e| RunError::Folders(format!("{}/{FIRST}: {e}", directory.display()));
         let first = match std::fs::read_to_string(directory.join(FIRST)) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => 1,
-            read => {
-                read.map_err(unreadable)?.trim().parse().map_err(std::io::Error::other).map_err(unreadable)?
-            }
+            read => read
+                .map_err(unreadable)?
+                .trim()
+                .parse()
+                .map_err(std::io::Error::other)
+                .map_err(unreadable)?,
         };
         let view = directory.join("index");
         let store = match LsmStore::open_trusted(&view) {
@@ -179,14 +192,30 @@ impl BlockLog {
         if index.get(HISTORY_LOADED)?.is_none() {
             index.clear()?;
             history().map_or(Ok(()), |leaves| learn(&*index, leaves))?;
-            index.apply(&Changes::from([(HISTORY_LOADED.to_vec(), Some(Vec::new()))]))?;
+            index.apply(&Changes::from([(
+                HISTORY_LOADED.to_vec(),
+                Some(Vec::new()),
+            )]))?;
             index.flush();
         }
         // The chain id is leaf 0 of the history tree.
-        let root = grow(&IndexSubtrees { index: &*index, changes: &Changes::new() }, 0, &chain.0)?;
-        index
-            .apply(&root.into_iter().map(|(id, root)| (subtree_key(id), Some(root.0.to_vec()))).collect())?;
-        let from: Option<(u64, u64)> = index.get(REPLAY_FROM)?.and_then(|bytes| decode(&bytes).ok());
+        let root = grow(
+            &IndexSubtrees {
+                index: &*index,
+                changes: &Changes::new(),
+            },
+            0,
+            &chain.0,
+        )?;
+        index.apply(
+            &root
+                .into_iter()
+                .map(|(id, root)| (subtree_key(id), Some(root.0.to_vec())))
+                .collect(),
+        )?;
+        let from: Option<(u64, u64)> = index
+            .get(REPLAY_FROM)?
+            .and_then(|bytes| decode(&bytes).ok());
         let options = Options {
             replay_from: from.map(|(segment, offset)| Position { segment, offset }),
             ..options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
@@ -197,20 +226,29 @@ impl BlockLog {
             let (height, place) = place_of(&found).ok_or("record is not a block")?;
             // The previous block's write failed for lack of space, and this one's succeeded. Skip this block:
             // both will be appended again, in order.
-            let before = index.get(&subtree_key((0, height.saturating_sub(1)))).map_err(|e| e.to_string())?;
+            let before = index
+                .get(&subtree_key((0, height.saturating_sub(1))))
+                .map_err(|e| e.to_string())?;
             if before.is_none() {
                 return Ok(());
             }
             enter(&*index, (height, place), found.position).map_err(|e| e.to_string())
         });
         let journal = journal.map_err(|e| log_error("blocks", e))?;
-        if !has_replayed && from.is_some_and(|(segment, _)| journal.segments().first() <= Some(&segment)) {
+        if !has_replayed
+            && from.is_some_and(|(segment, _)| journal.segments().first() <= Some(&segment))
+        {
             tracing::error!(name: "index_ahead_of_journal", "the block log has lost its last records; rebuilding the index");
             index.clear()?;
             drop((journal, index));
             return Self::open(directory, disk, chain, history);
         }
-        Ok(Self { directory: directory.to_path_buf(), journal, index, first: AtomicU64::new(first) })
+        Ok(Self {
+            directory: directory.to_path_buf(),
+            journal,
+            index,
+            first: AtomicU64::new(first),
+        })
     }
 
     /// Makes the log continue after block `last`, which it does not have. `leaves` is the history up to that
@@ -234,10 +272,15 @@ impl BlockLog {
     fn keep_from(&self, first: Sequence) -> Result<(), RunError> {
         let text = format!("{}\n", first.0);
         let noted = write_durably(&self.directory, FIRST, text.as_bytes(), 0o644);
-        noted.map_err(|e| RunError::Folders(format!("{}/{FIRST}: {e}", self.directory.display())))?;
+        noted
+            .map_err(|e| RunError::Folders(format!("{}/{FIRST}: {e}", self.directory.display())))?;
         self.first.store(first.0, Ordering::Relaxed);
         loop {
-            let page = self.index.scan(&[PLACES], None, KEYS_PER_BATCH)?.into_iter().map(|(key, _)| key);
+            let page = self
+                .index
+                .scan(&[PLACES], None, KEYS_PER_BATCH)?
+                .into_iter()
+                .map(|(key, _)| key);
             let gone = page.take_while(|key| height_of(key).is_some_and(|height| height < first));
             let gone: Changes = gone.map(|key| (key, None)).collect();
             if gone.is_empty() {
@@ -255,8 +298,11 @@ impl BlockLog {
     ) -> std::io::Result<()> {
         let (mut after, mut left) = (None, last.0 + 1);
         while left > 0 {
-            let page =
-                self.index.scan(&[SUBTREES, 0], after.as_deref(), left.min(KEYS_PER_BATCH as u64) as usize);
+            let page = self.index.scan(
+                &[SUBTREES, 0],
+                after.as_deref(),
+                left.min(KEYS_PER_BATCH as u64) as usize,
+            );
             let page = page.map_err(std::io::Error::other)?;
             after = page.last().map(|(key, _)| key.clone());
             for (_, leaf) in &page {
@@ -280,7 +326,11 @@ impl BlockLog {
 
     /// Returns a block's leaf in the history tree, even if the block has been pruned.
     pub(crate) fn leaf(&self, height: Sequence) -> Result<Digest, StateError> {
-        IndexSubtrees { index: &*self.index, changes: &Changes::new() }.subtree((0, height.0))
+        IndexSubtrees {
+            index: &*self.index,
+            changes: &Changes::new(),
+        }
+        .subtree((0, height.0))
     }
 
     /// Returns the height of the first retained block. The log has no gaps from there on.
@@ -295,20 +345,28 @@ impl BlockLog {
 
     /// Prunes the blocks below `before`. Their leaves stay in the history tree, so they can still be proven.
     pub(crate) fn prune(&self, before: Sequence) -> Result<(), RunError> {
-        let Some(place) = self.place(before.0)? else { return Ok(()) };
+        let Some(place) = self.place(before.0)? else {
+            return Ok(());
+        };
         self.keep_from(before)?;
         // Flush first: the next start cannot recover the hashes of pruned blocks from the journal.
         self.index.flush();
         self.index.failed().map_or(Ok(()), Err)?;
         let retired = self.journal.retire_below(place.segment);
-        retired.map_err(|e| RunError::Write { log: "blocks", why: e.to_string() })
+        retired.map_err(|e| RunError::Write {
+            log: "blocks",
+            why: e.to_string(),
+        })
     }
 
     fn place(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
         if height < self.first().0 {
             return Ok(None);
         }
-        Ok(self.index.get(&place_key(height))?.and_then(|bytes| decode(&bytes).ok()))
+        Ok(self
+            .index
+            .get(&place_key(height))?
+            .and_then(|bytes| decode(&bytes).ok()))
     }
 
     /// Returns the hash of the block at `height`, or `None` if the log does not have that block.
@@ -321,39 +379,74 @@ impl BlockLog {
     pub(crate) fn begin(&self, block: &StoredBlock) -> Result<Appending, RunError> {
         let (height, hash) = (block.header.sequence.0, block.header.hash());
         if self.hash(height)? == Some(hash) {
-            return Ok(Appending { height, hash, length: 0, written: Written::Known });
+            return Ok(Appending {
+                height,
+                hash,
+                length: 0,
+                written: Written::Known,
+            });
         }
         let payload = Bytes::from(encode(block));
-        let (length, meta) = (payload.len() as u32, [&height.to_le_bytes()[..], &hash.0].concat());
-        let record = Record { kind: BLOCK, meta, payload: vec![payload], ..Record::default() };
+        let (length, meta) = (
+            payload.len() as u32,
+            [&height.to_le_bytes()[..], &hash.0].concat(),
+        );
+        let record = Record {
+            kind: BLOCK,
+            meta,
+            payload: vec![payload],
+            ..Record::default()
+        };
         let (sender, written) = channel();
         self.journal.append(vec![record], move |outcome| {
             // A send fails only if the caller no longer waits for the result.
             let _ = sender.send(outcome);
         });
-        Ok(Appending { height, hash, length, written: Written::Awaited(written) })
+        Ok(Appending {
+            height,
+            hash,
+            length,
+            written: Written::Awaited(written),
+        })
     }
 
     /// Waits until a block is durable, then adds it to the index. Blocks must be finished in order of height.
     pub(crate) fn finish(&self, appending: Appending) -> Result<(), RunError> {
-        let Appending { height, hash, length, written } = appending;
+        let Appending {
+            height,
+            hash,
+            length,
+            written,
+        } = appending;
         let outcome = match written {
             Written::Known => return Ok(()),
             Written::Awaited(written) => written.recv().unwrap_or(Err(AppendError::Closed)),
             Written::Ended(outcome) => outcome,
         };
         let positions = outcome.map_err(|e| write_error("blocks", &e))?;
-        let Some(&position) = positions.first() else { return Ok(()) };
+        let Some(&position) = positions.first() else {
+            return Ok(());
+        };
         let payload = Journal::payload_offset(position, META);
-        let place = BlockPosition { segment: position.segment, payload, length, hash };
+        let place = BlockPosition {
+            segment: position.segment,
+            payload,
+            length,
+            hash,
+        };
         Ok(enter(&*self.index, (height, place), position)?)
     }
 
     /// Reads the block at `height`. Returns `None` if it has been pruned or has not been appended yet.
     pub(crate) fn read(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
-        let failed = |e: &dyn std::fmt::Display| StateError(format!("cannot read block {height}: {e}"));
-        let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else { return Ok(None) };
-        let bytes = self.journal.read_vec(place.segment, place.payload, place.length as usize);
+        let failed =
+            |e: &dyn std::fmt::Display| StateError(format!("cannot read block {height}: {e}"));
+        let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else {
+            return Ok(None);
+        };
+        let bytes = self
+            .journal
+            .read_vec(place.segment, place.payload, place.length as usize);
         let block: StoredBlock = decode(&bytes.map_err(|e| failed(&e))?).map_err(|e| failed(&e))?;
         if block.header.hash() != place.hash {
             return Err(failed(&"the stored header does not match its hash"));
@@ -363,12 +456,25 @@ impl BlockLog {
 
     /// Returns the right edge of the history tree over the chain's id and all blocks before `height`.
     pub(crate) fn frontier_before(&self, height: Sequence) -> Result<Frontier, StateError> {
-        frontier_at(&IndexSubtrees { index: &*self.index, changes: &Changes::new() }, height.0)
+        frontier_at(
+            &IndexSubtrees {
+                index: &*self.index,
+                changes: &Changes::new(),
+            },
+            height.0,
+        )
     }
 
     /// Returns the Merkle path from the block at `height` to the history root of `checkpoint`.
-    pub(crate) fn prove(&self, height: u64, checkpoint: Sequence) -> Result<Vec<Digest>, StateError> {
-        let subtrees = IndexSubtrees { index: &*self.index, changes: &Changes::new() };
+    pub(crate) fn prove(
+        &self,
+        height: u64,
+        checkpoint: Sequence,
+    ) -> Result<Vec<Digest>, StateError> {
+        let subtrees = IndexSubtrees {
+            index: &*self.index,
+            changes: &Changes::new(),
+        };
         wmall_ledger::prove_block(&subtrees, height, checkpoint.0 + 1)
     }
 
@@ -381,15 +487,35 @@ impl BlockLog {
 fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
     let (height, hash) = found.meta.split_first_chunk::<8>()?;
     let hash = Digest(hash.try_into().ok()?);
-    let (segment, payload, length) = (found.position.segment, found.payload_offset, found.payload_length);
-    (found.kind == BLOCK)
-        .then_some((u64::from_le_bytes(*height), BlockPosition { segment, payload, length, hash }))
+    let (segment, payload, length) = (
+        found.position.segment,
+        found.payload_offset,
+        found.payload_length,
+    );
+    (found.kind == BLOCK).then_some((
+        u64::from_le_bytes(*height),
+        BlockPosition {
+            segment,
+            payload,
+            length,
+            hash,
+        },
+    ))
 }
 
 /// Returns the journal options for the vote, batch or block log.
-pub(crate) fn options(chain: &ChainId, log: &str, segment_bytes: u64, queue_bytes: usize) -> Options {
+pub(crate) fn options(
+    chain: &ChainId,
+    log: &str,
+    segment_bytes: u64,
+    queue_bytes: usize,
+) -> Options {
     let identity = blake3::hash(&[&chain.0.0[..], log.as_bytes()].concat());
-    let identity = identity.as_bytes().first_chunk().copied().unwrap_or_default();
+    let identity = identity
+        .as_bytes()
+        .first_chunk()
+        .copied()
+        .unwrap_or_default();
     Options {
         identity,
         nonce: |_| wmall_runtime::random::bytes(),
@@ -407,7 +533,10 @@ pub(crate) fn log_error(log: &'static str, source: wmall_journal::OpenError) -> 
 }
 
 pub(crate) fn write_error(log: &'static str, error: &AppendError) -> RunError {
-    RunError::Write { log, why: error.to_string() }
+    RunError::Write {
+        log,
+        why: error.to_string(),
+    }
 }
 
 #[cfg(test)]
@@ -433,7 +562,12 @@ mod tests {
             receipts: none,
             writes: none,
         };
-        StoredBlock { proposed_ms: height, header, batches: Vec::new(), receipts: Vec::new() }
+        StoredBlock {
+            proposed_ms: height,
+            header,
+            batches: Vec::new(),
+            receipts: Vec::new(),
+        }
     }
 
     #[test]
@@ -441,10 +575,13 @@ mod tests {
         let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
         let disk = SimDisk::new();
         let open = || {
-            BlockLog::open(directory.path(), Arc::new(disk.clone()), &chain, || None::<std::iter::Empty<_>>)
-                .unwrap()
+            BlockLog::open(directory.path(), Arc::new(disk.clone()), &chain, || {
+                None::<std::iter::Empty<_>>
+            })
+            .unwrap()
         };
-        let write = |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
+        let write =
+            |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
         let blocks = open();
         (1..=2).for_each(|height| write(&blocks, height));
         // Simulate a failed write of block 3: the process stops when it sees the error, with later blocks
@@ -452,7 +589,10 @@ mod tests {
         (4..=7).for_each(|height| drop(blocks.begin(&block(height)).unwrap()));
         drop(blocks);
         let blocks = open();
-        assert_eq!([2, 3, 4].map(|height| blocks.hash(height).unwrap().is_some()), [true, false, false]);
+        assert_eq!(
+            [2, 3, 4].map(|height| blocks.hash(height).unwrap().is_some()),
+            [true, false, false]
+        );
         (3..=8).for_each(|height| write(&blocks, height));
         drop(blocks);
         assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
@@ -462,7 +602,10 @@ mod tests {
     fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
         let chain = ChainId(Digest([7; 32]));
         let open = |directory: &Path, disk: &SimDisk| {
-            BlockLog::open(directory, Arc::new(disk.clone()), &chain, || None::<std::iter::Empty<_>>).unwrap()
+            BlockLog::open(directory, Arc::new(disk.clone()), &chain, || {
+                None::<std::iter::Empty<_>>
+            })
+            .unwrap()
         };
         let [(_, short_journal), (long_index, _)] = [2, 5].map(|last| {
             let directory = tempfile::tempdir().unwrap();
@@ -472,6 +615,9 @@ mod tests {
             (directory, disk)
         });
         let log = open(long_index.path(), &short_journal);
-        assert_eq!([2, 3].map(|height| log.read(Sequence(height)).unwrap()), [Some(block(2)), None]);
+        assert_eq!(
+            [2, 3].map(|height| log.read(Sequence(height)).unwrap()),
+            [Some(block(2)), None]
+        );
     }
 }

@@ -20,5 +20,7 @@ pub(crate) fn file_id(mut from: impl Read) -> Result<FileId> {
     }
     let (last, size) = chunker.finish();
     chunks.extend(last.map(|chunk| ChunkId::of(&chunk)));
-    Ok(Manifest::new(size, CHUNK_SIZE, chunks).map_err(Error::other)?.id())
+    Ok(Manifest::new(size, CHUNK_SIZE, chunks)
+        .map_err(Error::other)?
+        .id())
 }

@@ -42,8 +42,12 @@ impl KeyRecords {
     /// Loads the copies in a validator's data directory.
     pub(crate) fn open(data_dir: &Path, chain: &ChainId, key: &KeyFile) -> io::Result<Self> {
         let subject = format!("channel {}", wmall_chain_api::Hex::from(chain.0));
-        let this =
-            Self { directory: data_dir.join("keys"), subject, key: key.clone(), known: Mutex::default() };
+        let this = Self {
+            directory: data_dir.join("keys"),
+            subject,
+            key: key.clone(),
+            known: Mutex::default(),
+        };
         std::fs::create_dir_all(&this.directory)?;
         for entry in std::fs::read_dir(&this.directory)? {
             let path = entry?.path();
@@ -64,7 +68,11 @@ impl KeyRecords {
     fn parse(&self, bytes: &[u8]) -> Option<KeyRecord> {
         let keyring = Keyring::read(bytes, &self.subject)?;
         let secrets = keyring.open(&ReaderKey::of_validator(&self.key))?;
-        Some(KeyRecord { epoch: Epoch(keyring.version), signer: keyring.signer, secrets })
+        Some(KeyRecord {
+            epoch: Epoch(keyring.version),
+            signer: keyring.signer,
+            secrets,
+        })
     }
 
     pub(crate) fn own_key(&self) -> PublicKey {
@@ -78,7 +86,11 @@ impl KeyRecords {
     /// Remembers a file of the store, and keeps a copy if it is a record for this validator.
     pub(crate) fn add(&self, file: FileId, bytes: &[u8]) -> io::Result<()> {
         // With another chunk size, the copy could not be stored again under its id.
-        let record = if file_id(bytes)? == file { self.parse(bytes) } else { None };
+        let record = if file_id(bytes)? == file {
+            self.parse(bytes)
+        } else {
+            None
+        };
         // The lock also keeps two tasks from writing one copy.
         let mut known = self.known();
         if record.is_some() {
@@ -96,7 +108,10 @@ impl KeyRecords {
 
     /// Returns the file and the epoch of each record that has a copy.
     pub(crate) fn copies(&self) -> Vec<(FileId, Epoch)> {
-        self.known().iter().filter_map(|(file, record)| Some((*file, record.as_ref()?.epoch))).collect()
+        self.known()
+            .iter()
+            .filter_map(|(file, record)| Some((*file, record.as_ref()?.epoch)))
+            .collect()
     }
 
     pub(crate) fn read_copy(&self, file: &FileId) -> io::Result<Vec<u8>> {
@@ -106,13 +121,21 @@ impl KeyRecords {
     /// Returns the keys of all records, for decrypting. Certificates, not these keys, make the content trustworthy.
     pub(crate) fn all_keys(&self) -> SealKeys {
         let known = self.known();
-        let secrets = known.values().flatten().flat_map(|record| &record.secrets).map(|(_, secret)| *secret);
+        let secrets = known
+            .values()
+            .flatten()
+            .flat_map(|record| &record.secrets)
+            .map(|(_, secret)| *secret);
         SealKeys::new(BTreeSet::from_iter(secrets))
     }
 
     /// Whether an earlier member has passed on the keys from the first epoch on.
     pub(crate) fn has_history(&self) -> bool {
-        self.known().values().flatten().flat_map(|record| &record.secrets).any(|(epoch, _)| epoch.0 == 0)
+        self.known()
+            .values()
+            .flatten()
+            .flat_map(|record| &record.secrets)
+            .any(|(epoch, _)| epoch.0 == 0)
     }
 
     /// Returns a new record of `epoch`.

@@ -66,14 +66,19 @@ impl Ledger {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => OnceLock::new(),
             Err(error) => return Err(error),
         };
-        let stable = state.stable().map_or(0, |stable| stable.checkpoint.sequence.0);
+        let stable = state
+            .stable()
+            .map_or(0, |stable| stable.checkpoint.sequence.0);
         Ok(Self {
             directory: directory.into(),
             chain: *client.chain(),
             genesis,
             config,
             client,
-            heights: watch::Sender::new(Heights { executed: state.head().sequence.0, stable }),
+            heights: watch::Sender::new(Heights {
+                executed: state.head().sequence.0,
+                stable,
+            }),
             state: RwLock::new(state),
             blocks,
             snapshots,
@@ -94,7 +99,9 @@ impl Ledger {
     /// Returns the next nonce of a lane after the last executed block.
     pub(crate) fn next_nonce(&self, (account, lane): &Lane) -> Result<u64, StateError> {
         let account = Reader(&*self.state()).account(account)?;
-        Ok(account.and_then(|account| account.nonce(*lane)).unwrap_or(0))
+        Ok(account
+            .and_then(|account| account.nonce(*lane))
+            .unwrap_or(0))
     }
 
     pub(crate) fn heights(&self) -> Heights {
@@ -129,7 +136,12 @@ impl Ledger {
     /// that a quorum certified `hash`. The error describes the fork.
     pub(crate) fn check_final(&self, height: Sequence, hash: &Digest) -> Result<(), String> {
         let is_final = height.0 <= self.heights().stable;
-        if is_final && self.blocks.is_hash_of(height, hash).is_ok_and(|is_same| !is_same) {
+        if is_final
+            && self
+                .blocks
+                .is_hash_of(height, hash)
+                .is_ok_and(|is_same| !is_same)
+        {
             return Err(self.record_fork(height).into());
         }
         Ok(())

@@ -43,7 +43,10 @@ pub(crate) struct BlockReader {
 
 impl BlockReader {
     /// Reads a block on the threads that serve users. Returns `None` above the executed height.
-    pub(crate) async fn read_block(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
+    pub(crate) async fn read_block(
+        &self,
+        height: Sequence,
+    ) -> Result<Option<StoredBlock>, StateError> {
         self.read_on(&self.workers.users, height).await
     }
 
@@ -55,7 +58,11 @@ impl BlockReader {
         self.read_on(&self.workers.reads, height).await
     }
 
-    async fn read_on(&self, pool: &WorkerPool, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
+    async fn read_on(
+        &self,
+        pool: &WorkerPool,
+        height: Sequence,
+    ) -> Result<Option<StoredBlock>, StateError> {
         // The log may hold blocks above the executed height that `validator resume` has discarded.
         if height.0 == 0 || height.0 > self.ledger.heights().executed {
             return Ok(None);
@@ -66,7 +73,14 @@ impl BlockReader {
             return Ok(Some(found));
         }
         let missing = || StateError(format!("block {height} is not available on this validator"));
-        let read = self.pruned.as_ref().ok_or_else(missing)?.read(height, &self.ledger);
-        progress::timeout(ARCHIVE_TIMEOUT, read).await.map_err(|_| missing())?.map(Some)
+        let read = self
+            .pruned
+            .as_ref()
+            .ok_or_else(missing)?
+            .read(height, &self.ledger);
+        progress::timeout(ARCHIVE_TIMEOUT, read)
+            .await
+            .map_err(|_| missing())?
+            .map(Some)
     }
 }

@@ -14,9 +14,9 @@ use wmall_chain_runtime::mall::PRODUCTS;
 use wmall_chain_runtime::{Sections, launch};
 use wmall_kv::{Changes, Freeze, Store, StoreError};
 use wmall_ledger::{
-    AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, InEpoch,
-    Key, KeyProof, PageId, PagedState, Pages, State, StateError, WithWrites, Writes, decode, encode,
-    page_leaves, update,
+    AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding,
+    InEpoch, Key, KeyProof, PageId, PagedState, Pages, State, StateError, WithWrites, Writes,
+    decode, encode, page_leaves, update,
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
 
@@ -76,7 +76,10 @@ fn page_key(id: &PageId) -> Vec<u8> {
 }
 
 fn to_changes(pages: BTreeMap<PageId, Option<Vec<u8>>>) -> Changes {
-    pages.into_iter().map(|(id, page)| (page_key(&id), page)).collect()
+    pages
+        .into_iter()
+        .map(|(id, page)| (page_key(&id), page))
+        .collect()
 }
 
 fn epoch_key(epoch: Epoch) -> Vec<u8> {
@@ -106,7 +109,10 @@ pub(crate) struct NewState(Box<dyn Store>);
 impl NewState {
     /// Inserts leaves whose keys are not present yet.
     pub(crate) fn add(&self, leaves: Vec<Leaf>) -> Result<(), StateError> {
-        let writes: Writes = leaves.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        let writes: Writes = leaves
+            .into_iter()
+            .map(|(key, value)| (key, Some(value)))
+            .collect();
         let pages = update(&StablePages(&*self.0), &writes)?.pages;
         self.0.apply_owned(to_changes(pages)).map_err(unreadable)
     }
@@ -120,7 +126,12 @@ impl Pages for StablePages<'_> {
 
 impl Pages for LedgerState {
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
-        match self.layers.iter().rev().find_map(|layer| layer.pages.get(id)) {
+        match self
+            .layers
+            .iter()
+            .rev()
+            .find_map(|layer| layer.pages.get(id))
+        {
             Some(page) => Ok(page.clone()),
             None => self.upper.page(id, &StablePages(&*self.store)),
         }
@@ -149,17 +160,25 @@ impl LedgerState {
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
         if let Some(head) = read(HEAD)?.map_or_else(|| read(LEGACY_HEAD), |head| Ok(Some(head)))? {
             let head = decode(&head).map_err(damaged)?;
-            let stable = read(STABLE)?.map(|bytes| decode(&bytes)).transpose().map_err(damaged)?;
+            let stable = read(STABLE)?
+                .map(|bytes| decode(&bytes))
+                .transpose()
+                .map_err(damaged)?;
             return Ok(Self::new(store, head, stable));
         }
         let new = NewState(store.beside()?);
         inherit(&new)?;
         let before = StablePages(&*new.0);
-        let writes =
-            launch(genesis, sections, &PagedState(&before)).map_err(wmall_chain_api::GenesisError::from)?;
+        let writes = launch(genesis, sections, &PagedState(&before))
+            .map_err(wmall_chain_api::GenesisError::from)?;
         let pages = update(&before, &writes)?.pages;
         let chain = genesis.id().0;
-        let head = Head { sequence: Sequence(0), hash: chain, time: genesis.time, epoch: Epoch(0) };
+        let head = Head {
+            sequence: Sequence(0),
+            hash: chain,
+            time: genesis.time,
+            epoch: Epoch(0),
+        };
         let mut changes = to_changes(pages);
         set_head(&mut changes, &head);
         new.0.apply_owned(changes)?;
@@ -195,13 +214,17 @@ impl LedgerState {
 
     /// Whether the state is exactly at a certified checkpoint, with no later block applied.
     pub(crate) fn is_certified(&self) -> bool {
-        self.stable.as_ref().is_some_and(|stable| stable.checkpoint.sequence == self.head.sequence)
+        self.stable
+            .as_ref()
+            .is_some_and(|stable| stable.checkpoint.sequence == self.head.sequence)
     }
 
     /// Returns the epoch of the next block.
     pub(crate) fn next_block_epoch(&self) -> Epoch {
-        let has_ended =
-            self.is_certified() && self.stable().is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
+        let has_ended = self.is_certified()
+            && self
+                .stable()
+                .is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
         Epoch(self.head.epoch.0 + u64::from(has_ended))
     }
 
@@ -213,7 +236,9 @@ impl LedgerState {
     ) -> Result<T, StateError> {
         let newest = self.layers.back().map(|layer| &layer.checkpoint);
         let newest = newest.or(self.stable.as_ref().map(|stable| &stable.checkpoint));
-        let end = newest.and_then(|checkpoint| checkpoint.next.as_ref()).map(|(end, _)| *end);
+        let end = newest
+            .and_then(|checkpoint| checkpoint.next.as_ref())
+            .map(|(end, _)| *end);
         if end == Some(self.head.sequence) {
             read(&InEpoch::new(self, Epoch(self.head.epoch.0 + 1))?)
         } else {
@@ -229,20 +254,35 @@ impl LedgerState {
 
     /// Returns, for each epoch, the newest certified checkpoint that names the next epoch's validators.
     pub(crate) fn ends(&self) -> Result<Vec<CertifiedCheckpoint>, StateError> {
-        let ends = self.store.scan(&[EPOCHS], None, usize::MAX).map_err(unreadable)?;
+        let ends = self
+            .store
+            .scan(&[EPOCHS], None, usize::MAX)
+            .map_err(unreadable)?;
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
-        ends.iter().map(|(_, bytes)| decode(bytes).map_err(damaged)).collect()
+        ends.iter()
+            .map(|(_, bytes)| decode(bytes).map_err(damaged))
+            .collect()
     }
 
     /// Returns a point-in-time copy of the stable checkpoint's state, or `None` before the first stable
     /// checkpoint.
     pub(crate) fn freeze(&self) -> Result<Option<FrozenState>, StateError> {
-        let Some(checkpoint) = self.stable.clone() else { return Ok(None) };
+        let Some(checkpoint) = self.stable.clone() else {
+            return Ok(None);
+        };
         let epoch = checkpoint.checkpoint.epoch;
-        let ends = self.ends()?.into_iter().filter(|end| end.checkpoint.epoch < epoch).collect();
+        let ends = self
+            .ends()?
+            .into_iter()
+            .filter(|end| end.checkpoint.epoch < epoch)
+            .collect();
         let pages = self.store.freeze(&[PAGES]).map_err(unreadable)?;
         let leaves = Box::new(pages.map(|page| page_leaves(&page.map_err(unreadable)?.1)));
-        Ok(Some(FrozenState { checkpoint, ends, leaves }))
+        Ok(Some(FrozenState {
+            checkpoint,
+            ends,
+            leaves,
+        }))
     }
 
     /// Creates an empty state next to this one, to be filled and passed to [`Self::replace`].
@@ -264,9 +304,16 @@ impl LedgerState {
             )));
         }
         let (sequence, hash) = (checkpoint.sequence, checkpoint.block);
-        let head = Head { sequence, hash, time: checkpoint.time, epoch: checkpoint.epoch };
-        let mut changes: Changes =
-            ends.iter().map(|end| (epoch_key(end.checkpoint.epoch), Some(encode(end)))).collect();
+        let head = Head {
+            sequence,
+            hash,
+            time: checkpoint.time,
+            epoch: checkpoint.epoch,
+        };
+        let mut changes: Changes = ends
+            .iter()
+            .map(|end| (epoch_key(end.checkpoint.epoch), Some(encode(end))))
+            .collect();
         if checkpoint.next.is_some() {
             changes.insert(epoch_key(checkpoint.epoch), Some(encode(certified)));
         }
@@ -284,7 +331,10 @@ impl LedgerState {
 
     /// Returns the ids of the mall's products that have changed since the last call, or `None` if any may have.
     pub(crate) fn take_changed_products(&self) -> Option<BTreeSet<u32>> {
-        self.changed_products.lock().unwrap_or_else(PoisonError::into_inner).replace(BTreeSet::new())
+        self.changed_products
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .replace(BTreeSet::new())
     }
 
     /// Deletes the files of a replaced state. This can be slow.
@@ -296,16 +346,28 @@ impl LedgerState {
     pub(crate) fn checkpoint(&self, sequence: Sequence) -> Result<Option<Checkpoint>, StateError> {
         let above = self.layers.iter().map(|layer| &layer.checkpoint);
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
-        if let Some(found) = above.chain(stable).chain(&self.former).find(|c| c.sequence == sequence) {
+        if let Some(found) = above
+            .chain(stable)
+            .chain(&self.former)
+            .find(|c| c.sequence == sequence)
+        {
             return Ok(Some(found.clone()));
         }
-        Ok(self.ends()?.into_iter().map(|end| end.checkpoint).find(|c| c.sequence == sequence))
+        Ok(self
+            .ends()?
+            .into_iter()
+            .map(|end| end.checkpoint)
+            .find(|c| c.sequence == sequence))
     }
 
     /// Returns the heights of the stable checkpoint and of those shortly before it.
     pub(crate) fn recent_checkpoints(&self) -> Vec<Sequence> {
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
-        self.former.iter().chain(stable).map(|checkpoint| checkpoint.sequence).collect()
+        self.former
+            .iter()
+            .chain(stable)
+            .map(|checkpoint| checkpoint.sequence)
+            .collect()
     }
 
     /// Applies a block's writes. Returns the digest that identifies the resulting state: the checkpoint's
@@ -316,11 +378,29 @@ impl LedgerState {
         writes: Writes,
         boundary: bool,
     ) -> Result<Digest, StateError> {
-        let Header { sequence, epoch, time, .. } = *header;
+        let Header {
+            sequence,
+            epoch,
+            time,
+            ..
+        } = *header;
         let hash = header.hash();
-        self.head = Head { sequence, hash, time, epoch };
-        if let Some(changed) = self.changed_products.get_mut().unwrap_or_else(PoisonError::into_inner) {
-            changed.extend(writes.keys().filter_map(|key| Some(PRODUCTS.position_of(key)?.0 as u32)));
+        self.head = Head {
+            sequence,
+            hash,
+            time,
+            epoch,
+        };
+        if let Some(changed) = self
+            .changed_products
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner)
+        {
+            changed.extend(
+                writes
+                    .keys()
+                    .filter_map(|key| Some(PRODUCTS.position_of(key)?.0 as u32)),
+            );
         }
         self.recent.extend(writes);
         if !boundary {
@@ -330,26 +410,44 @@ impl LedgerState {
         let checkpoint = Checkpoint::behind(header, self, (updated.root, updated.leaves))?;
         let digest = checkpoint.digest();
         self.recent.clear();
-        self.layers.push_back(Layer { head: self.head.clone(), checkpoint, pages: updated.pages });
+        self.layers.push_back(Layer {
+            head: self.head.clone(),
+            checkpoint,
+            pages: updated.pages,
+        });
         Ok(digest)
     }
 
     /// Atomically writes the pages of a checkpoint that has become stable to the state database.
     pub(crate) fn make_stable(&mut self, certificate: &Certificate) -> Result<(), StoreError> {
         let sequence = certificate.vote.sequence;
-        let Some(last) = self.layers.iter().position(|layer| layer.head.sequence == sequence) else {
+        let Some(last) = self
+            .layers
+            .iter()
+            .position(|layer| layer.head.sequence == sequence)
+        else {
             return Ok(());
         };
         let mut changes = Changes::new();
         let mut newest = None;
         // The layers can be drained before the write, because the process exits if the write fails.
-        for Layer { head, checkpoint, pages } in self.layers.drain(..=last) {
+        for Layer {
+            head,
+            checkpoint,
+            pages,
+        } in self.layers.drain(..=last)
+        {
             self.upper.note(&pages);
             changes.append(&mut to_changes(pages));
             newest = Some((head, checkpoint));
         }
-        let Some((head, checkpoint)) = newest else { return Ok(()) };
-        let certified = CertifiedCheckpoint { checkpoint, certificate: certificate.clone() };
+        let Some((head, checkpoint)) = newest else {
+            return Ok(());
+        };
+        let certified = CertifiedCheckpoint {
+            checkpoint,
+            certificate: certificate.clone(),
+        };
         let bytes = encode(&certified);
         set_head(&mut changes, &head);
         if certified.checkpoint.next.is_some() {
@@ -357,7 +455,11 @@ impl LedgerState {
         }
         changes.insert(STABLE.to_vec(), Some(bytes));
         self.store.apply_owned(changes)?;
-        self.former.extend(self.stable.replace(certified).map(|before| before.checkpoint));
+        self.former.extend(
+            self.stable
+                .replace(certified)
+                .map(|before| before.checkpoint),
+        );
         let too_many = self.former.len().saturating_sub(PREVIOUS_CHECKPOINTS_KEPT);
         self.former.drain(..too_many);
         Ok(())
@@ -369,7 +471,9 @@ impl LedgerState {
     /// certificates arrive for the intermediate checkpoints.
     pub(crate) fn settle(&mut self) -> Result<(), StoreError> {
         // Keep the newest layer, because its certificate may be about to arrive.
-        let Some(newest) = self.layers.pop_back() else { return Ok(()) };
+        let Some(newest) = self.layers.pop_back() else {
+            return Ok(());
+        };
         let mut changes = Changes::new();
         for Layer { head, pages, .. } in self.layers.drain(..) {
             self.upper.note(&pages);

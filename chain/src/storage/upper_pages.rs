@@ -18,7 +18,12 @@ pub struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
 impl UpperPages {
     /// Returns a page from the cache, or reads it from `all`.
     pub fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
-        if let Some(page) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id) {
+        if let Some(page) = self
+            .0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(id)
+        {
             return Ok(Some(page.clone()));
         }
         let page = all.page(id)?;

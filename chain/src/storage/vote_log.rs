@@ -77,7 +77,9 @@ impl Replay {
                 self.durable.apply(&record);
             }
             COMPACTED => {
-                self.compacted.get_or_insert_with(|| Durable::new(self.first.clone())).apply(&record);
+                self.compacted
+                    .get_or_insert_with(|| Durable::new(self.first.clone()))
+                    .apply(&record);
             }
             other => return Err(format!("unknown record kind {other}")),
         }
@@ -93,8 +95,11 @@ impl VoteLog {
         first: &ValidatorSet,
     ) -> Result<(Self, Held), RunError> {
         let options = options(chain, "votes", SEGMENT_BYTES, QUEUE_BYTES);
-        let mut replay =
-            Replay { first: first.clone(), durable: Durable::new(first.clone()), compacted: None };
+        let mut replay = Replay {
+            first: first.clone(),
+            durable: Durable::new(first.clone()),
+            compacted: None,
+        };
         let (mut written, mut held) = (0, Held::Nothing);
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
@@ -102,11 +107,23 @@ impl VoteLog {
             written += u64::from(found.payload_length);
             // Records written by older releases carry no key.
             let is_own = found.meta.is_empty() || found.meta == owner;
-            held = if is_own && held != Held::Foreign { Held::Own } else { Held::Foreign };
+            held = if is_own && held != Held::Foreign {
+                Held::Own
+            } else {
+                Held::Foreign
+            };
             replay.add(found.kind, &payload)
         });
         let journal = Arc::new(journal.map_err(|e| log_error("votes", e))?);
-        Ok((Self { journal, owner, durable: replay.durable, written }, held))
+        Ok((
+            Self {
+                journal,
+                owner,
+                durable: replay.durable,
+                written,
+            },
+            held,
+        ))
     }
 
     /// Returns the state that results from all appended records, including those that are not durable yet.
@@ -121,8 +138,15 @@ impl VoteLog {
         done: impl FnOnce(Result<Vec<Position>, AppendError>) + Send + 'static,
     ) {
         records.iter().for_each(|record| self.durable.apply(record));
-        let entries: Vec<Entry> = records.iter().map(|record| self.entry(VOTE, record.encode())).collect();
-        self.written += entries.iter().flat_map(|e| &e.payload).map(|part| part.len() as u64).sum::<u64>();
+        let entries: Vec<Entry> = records
+            .iter()
+            .map(|record| self.entry(VOTE, record.encode()))
+            .collect();
+        self.written += entries
+            .iter()
+            .flat_map(|e| &e.payload)
+            .map(|part| part.len() as u64)
+            .sum::<u64>();
         self.journal.append(entries, done);
         if self.written >= COMPACT_AFTER {
             self.compact();
@@ -133,7 +157,10 @@ impl VoteLog {
     /// no peer is waiting.
     pub(crate) fn append_and_wait(&mut self, records: &[Record]) -> Result<(), RunError> {
         records.iter().for_each(|record| self.durable.apply(record));
-        let entries = records.iter().map(|record| self.entry(VOTE, record.encode())).collect();
+        let entries = records
+            .iter()
+            .map(|record| self.entry(VOTE, record.encode()))
+            .collect();
         let written = self.journal.append_and_wait(entries);
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
@@ -145,7 +172,15 @@ impl VoteLog {
     /// above every earlier one, so votes in lost logs and in backups cannot conflict with new votes.
     pub(crate) fn discard_votes(&mut self, rejoining: Option<Nonce>) -> Result<(), RunError> {
         let resumed = View(self.durable.low().next().0.saturating_mul(1 << 16));
-        let Durable { view, new_view, accepted, prepared, committed, amnesia, .. } = &mut self.durable;
+        let Durable {
+            view,
+            new_view,
+            accepted,
+            prepared,
+            committed,
+            amnesia,
+            ..
+        } = &mut self.durable;
         (*view, *new_view, *amnesia) = (resumed.max(*view), None, rejoining);
         (*accepted, *prepared, *committed) = Default::default();
         let written = self.journal.append_and_wait(self.compacted());
@@ -155,7 +190,9 @@ impl VoteLog {
     /// Returns the journal entries of a compaction, which replace all earlier entries.
     fn compacted(&self) -> Vec<Entry> {
         let records = self.durable.records();
-        let entries = records.iter().map(|record| self.entry(COMPACTED, record.encode()));
+        let entries = records
+            .iter()
+            .map(|record| self.entry(COMPACTED, record.encode()));
         entries.chain([self.entry(END, Vec::new())]).collect()
     }
 
@@ -166,7 +203,12 @@ impl VoteLog {
         let journal = Arc::downgrade(&self.journal);
         self.journal.append(entries, move |written| {
             // A failure fences the journal, so the next append reports it.
-            let Some(first) = written.ok().and_then(|positions| positions.first().copied()) else { return };
+            let Some(first) = written
+                .ok()
+                .and_then(|positions| positions.first().copied())
+            else {
+                return;
+            };
             // Deleting segments blocks on the disk, so keep it off the journal's writer thread.
             std::thread::spawn(move || {
                 if let Some(journal) = journal.upgrade()
@@ -183,7 +225,12 @@ impl VoteLog {
     }
 
     fn entry(&self, kind: u8, payload: Vec<u8>) -> Entry {
-        Entry { kind, meta: self.owner.to_vec(), payload: vec![Bytes::from(payload)], ..Entry::default() }
+        Entry {
+            kind,
+            meta: self.owner.to_vec(),
+            payload: vec![Bytes::from(payload)],
+            ..Entry::default()
+        }
     }
 }
 
@@ -200,24 +247,32 @@ mod tests {
     /// A compacted log replays to the same state, even if the power fails during or after compaction.
     #[test]
     fn compacted_log_replays_to_the_same_state() {
-        let keys = (0..4).map(|_| KeyFile::generate().unwrap().public()).collect();
+        let keys = (0..4)
+            .map(|_| KeyFile::generate().unwrap().public())
+            .collect();
         let set = ValidatorSet::new(Epoch(0), keys).unwrap();
         let mut disk = SimDisk::new();
         for round in 0..8 {
-            let (mut log, _) = VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
+            let (mut log, _) =
+                VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().view, View(round));
             // Force a compaction on the next append.
             log.written = COMPACT_AFTER;
             let records = [
-                Record::View { epoch: Epoch(0), view: View(round + 1) },
+                Record::View {
+                    epoch: Epoch(0),
+                    view: View(round + 1),
+                },
                 Record::Archived(Sequence(round + 1)),
             ];
             log.append(&records, |written| drop(written.unwrap()));
-            log.append_and_wait(&[Record::Archived(Sequence(round + 2))]).unwrap();
+            log.append_and_wait(&[Record::Archived(Sequence(round + 2))])
+                .unwrap();
             let before = log.durable().records();
             drop(log);
             disk = disk.crash(Crash::Tear, round);
-            let (log, held) = VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
+            let (log, held) =
+                VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().records(), before);
             assert_eq!(held, Held::Own);
         }

@@ -80,7 +80,11 @@ impl Recovery {
             store,
             directory: directory.join("archive"),
             first: client.clone(),
-            known: Mutex::new(ArchiveMemory { client, invalid: NameSet::default(), asked_from: None }),
+            known: Mutex::new(ArchiveMemory {
+                client,
+                invalid: NameSet::default(),
+                asked_from: None,
+            }),
         }
     }
 
@@ -103,8 +107,14 @@ impl Recovery {
         }
         // Only one call uses the archive at a time. Unless it is adopting, a concurrent call falls back to
         // peers instead of waiting.
-        let known = if is_adopting { Some(self.known.lock().await) } else { self.known.try_lock().ok() };
-        let Some(mut known) = known else { return Ok(()) };
+        let known = if is_adopting {
+            Some(self.known.lock().await)
+        } else {
+            self.known.try_lock().ok()
+        };
+        let Some(mut known) = known else {
+            return Ok(());
+        };
         if known.asked_from.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
@@ -116,7 +126,9 @@ impl Recovery {
                 "cannot restore a snapshot from the archive; replaying blocks instead"
             );
         }
-        let advanced = self.replay_segments(&buckets, &mut known, wanted, syncer).await;
+        let advanced = self
+            .replay_segments(&buckets, &mut known, wanted, syncer)
+            .await;
         known.asked_from = advanced.is_err().then(|| Instant::now() + ARCHIVE_BACKOFF);
         self.tidy();
         buckets.close().await;
@@ -129,7 +141,9 @@ impl Recovery {
         let mut known = self.known.lock().await;
         let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
         // There is no upper bound, because the chain's height is learnt from peers only later.
-        let restored = self.restore(&buckets, &mut known, Sequence(u64::MAX), syncer).await;
+        let restored = self
+            .restore(&buckets, &mut known, Sequence(u64::MAX), syncer)
+            .await;
         buckets.close().await;
         restored
     }
@@ -149,7 +163,9 @@ impl Recovery {
             (state.head().sequence.next(), state.next_block_epoch())
         };
         let buckets = Buckets::open(&self.store, ledger).await?;
-        let found = self.newest_of(epoch, next, (&buckets, &known.invalid)).await;
+        let found = self
+            .newest_of(epoch, next, (&buckets, &known.invalid))
+            .await;
         buckets.close().await;
         found
     }
@@ -161,8 +177,14 @@ impl Recovery {
         (buckets, invalid): (&Buckets, &NameSet),
     ) -> Result<Option<Certificate>, ArchiveError> {
         // An epoch without a record in the archive is treated as still running.
-        let ends = follow(Epoch(epoch.0 + 1), buckets, &mut self.first.clone()).await.unwrap_or_default();
-        if let Some(end) = ends.into_iter().next_back().filter(|end| end.checkpoint.sequence >= next) {
+        let ends = follow(Epoch(epoch.0 + 1), buckets, &mut self.first.clone())
+            .await
+            .unwrap_or_default();
+        if let Some(end) = ends
+            .into_iter()
+            .next_back()
+            .filter(|end| end.checkpoint.sequence >= next)
+        {
             return Ok(Some(end.certificate));
         }
         let mut heights = BTreeSet::new();
@@ -176,7 +198,11 @@ impl Recovery {
             files.each(note).await?;
         }
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
-        for height in heights.into_iter().rev().take_while(|_| Instant::now() < until) {
+        for height in heights
+            .into_iter()
+            .rev()
+            .take_while(|_| Instant::now() < until)
+        {
             if let Ok((found, ..)) = self.checkpoint_at(height, buckets).await
                 && found.checkpoint.epoch == epoch
             {
@@ -197,12 +223,23 @@ impl Recovery {
     ) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("restoring a snapshot");
         let _one = syncer.restoring.lock().await;
-        let least = syncer.ledger.snapshots.min_useful_height(syncer.ledger.state().head().sequence);
+        let least = syncer
+            .ledger
+            .snapshots
+            .min_useful_height(syncer.ledger.state().head().sequence);
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
         loop {
-            let (known_invalid, fits) = (known.invalid.len(), |name: &ArchiveName| !known.invalid.has(name));
-            let found = buckets.between(Kind::Snapshot, least, wanted)?.newest(fits).await?;
-            if self.restore_one_of(&found, until, (buckets, known), syncer).await {
+            let (known_invalid, fits) = (known.invalid.len(), |name: &ArchiveName| {
+                !known.invalid.has(name)
+            });
+            let found = buckets
+                .between(Kind::Snapshot, least, wanted)?
+                .newest(fits)
+                .await?;
+            if self
+                .restore_one_of(&found, until, (buckets, known), syncer)
+                .await
+            {
                 return Ok(true);
             }
             // If the list was full and had invalid files, list again to reach the older snapshots.
@@ -262,17 +299,24 @@ impl Recovery {
     ) -> Result<LightClient, ArchiveError> {
         let (index, stored_ids) = crate::archive::read_index(&syncer.ledger, buckets, name).await?;
         let (checkpoint, ends, client) = self.checkpoint_at(name.last, buckets).await?;
-        let offered = LocalSnapshot { index, checkpoint, ends };
+        let offered = LocalSnapshot {
+            index,
+            checkpoint,
+            ends,
+        };
         // A full local disk must not mark the snapshot as invalid.
         let judged = |why| match syncer.ledger.snapshots.check_can_write() {
             Ok(()) => ArchiveError::NotProven(why),
             Err(full) => ArchiveError::Io(full),
         };
-        let fetching = Fetching::begin(syncer.ledger.snapshots.clone(), offered, self.first.clone()).await;
+        let fetching =
+            Fetching::begin(syncer.ledger.snapshots.clone(), offered, self.first.clone()).await;
         let mut fetching = fetching.map_err(judged)?;
         while let Some(next) = fetching.next() {
             syncer.status.record_fetching(fetching.progress());
-            if let Err(error) = fetch_next((name, &stored_ids), buckets, (&next, &mut fetching)).await {
+            if let Err(error) =
+                fetch_next((name, &stored_ids), buckets, (&next, &mut fetching)).await
+            {
                 syncer.ledger.snapshots.check_can_write()?;
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
                 let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
@@ -285,7 +329,11 @@ impl Recovery {
             }
         }
         let snapshot = fetching.finish().await.map_err(judged)?;
-        syncer.status.record_progress(Some(Progress { step: "building the state", done: 0, of: 1 }));
+        syncer.status.record_progress(Some(Progress {
+            step: "building the state",
+            done: 0,
+            of: 1,
+        }));
         syncer.executor.restore(snapshot).await.map_err(judged)?;
         Ok(client)
     }
@@ -296,8 +344,11 @@ impl Recovery {
         height: Sequence,
         buckets: &Buckets,
     ) -> Result<ProvenCheckpoint, ArchiveError> {
-        let found =
-            tokio::time::timeout(CERTIFICATE_SEARCH_TIMEOUT, self.find_checkpoint(height, buckets)).await;
+        let found = tokio::time::timeout(
+            CERTIFICATE_SEARCH_TIMEOUT,
+            self.find_checkpoint(height, buckets),
+        )
+        .await;
         found.unwrap_or(Err(ArchiveError::Late(CERTIFICATE_SEARCH_TIMEOUT)))
     }
 
@@ -328,7 +379,10 @@ impl Recovery {
         name: &ArchiveName,
         buckets: &Buckets,
     ) -> Result<Option<ProvenCheckpoint>, ArchiveError> {
-        let (checkpoint, mut client) = (read_proof(name, buckets).await?.checkpoint, self.first.clone());
+        let (checkpoint, mut client) = (
+            read_proof(name, buckets).await?.checkpoint,
+            self.first.clone(),
+        );
         if checkpoint.checkpoint.sequence != name.last {
             return Ok(None);
         }
@@ -344,13 +398,18 @@ impl Recovery {
         buckets: &Buckets,
         client: &LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
-        let (mut last, mut failed) =
-            (ArchiveError::NotProven("the archive has no certificate for the segment".into()), None);
+        let (mut last, mut failed) = (
+            ArchiveError::NotProven("the archive has no certificate for the segment".into()),
+            None,
+        );
         let mut candidates = buckets.at(Kind::Checkpoint, header.sequence)?;
         while let Some(placed) = candidates.next().await? {
             // Advance only a clone of the client: the proof may be forged, or may use a much later
             // checkpoint.
-            match self.prove_by(&placed.name, header, buckets, &mut client.clone()).await {
+            match self
+                .prove_by(&placed.name, header, buckets, &mut client.clone())
+                .await
+            {
                 Ok(proven) => return Ok(proven),
                 Err(error) if error.is_permanent() => last = error,
                 Err(error) => failed = Some(error),
@@ -374,12 +433,20 @@ impl Recovery {
 
 /// Downloads the next file of a snapshot from the archive, and verifies it.
 async fn fetch_next(
-    (name, stored_ids): (&ArchiveName, &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>),
+    (name, stored_ids): (
+        &ArchiveName,
+        &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>,
+    ),
     buckets: &Buckets,
     (next, fetching): (&NextFile, &mut Fetching),
 ) -> Result<(), ArchiveError> {
-    let file =
-        ArchiveName { kind: Kind::Part, file: *stored_ids.get(&next.file).unwrap_or(&next.file), ..*name };
-    buckets.fetch(&file, &next.path, (next.max, next.max)).await?;
+    let file = ArchiveName {
+        kind: Kind::Part,
+        file: *stored_ids.get(&next.file).unwrap_or(&next.file),
+        ..*name
+    };
+    buckets
+        .fetch(&file, &next.path, (next.max, next.max))
+        .await?;
     fetching.written().await.map_err(ArchiveError::NotProven)
 }

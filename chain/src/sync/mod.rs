@@ -45,7 +45,9 @@ impl Syncer {
         least: Distance,
     ) -> Result<(), String> {
         if let Some(archive) = archive
-            && let Err(error) = archive.advance((certificate.vote.sequence, least), self).await
+            && let Err(error) = archive
+                .advance((certificate.vote.sequence, least), self)
+                .await
         {
             tracing::warn!(
                 name: "the_archive_is_of_no_help_the_other_validators_are_asked_for_all_blocks",

@@ -92,12 +92,28 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
 }
 
 /// Downloads a snapshot file from a peer to `next.path`, without verifying it.
-async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut Pace) -> Result<(), String> {
-    let mut out = tokio::fs::File::create(&next.path).await.map_err(|e| e.to_string())?;
+async fn fetch_file(
+    peer: &PublicKey,
+    peers: &Peers,
+    next: &NextFile,
+    pace: &mut Pace,
+) -> Result<(), String> {
+    let mut out = tokio::fs::File::create(&next.path)
+        .await
+        .map_err(|e| e.to_string())?;
     let mut offset = 0;
     loop {
         let asked = Instant::now();
-        let Response::File(bytes) = peers.ask(peer, &Request::File { file: next.file, offset }).await? else {
+        let Response::File(bytes) = peers
+            .ask(
+                peer,
+                &Request::File {
+                    file: next.file,
+                    offset,
+                },
+            )
+            .await?
+        else {
             return Err("the peer does not have the snapshot file".into());
         };
         if bytes.is_empty() {
@@ -161,11 +177,20 @@ pub(crate) async fn fetch_from_any(
 
 /// Fetches and restores a peer's newest snapshot, if that is far enough ahead to be worthwhile.
 async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
-    let Syncer { ledger, peers, executor, .. } = syncer;
+    let Syncer {
+        ledger,
+        peers,
+        executor,
+        ..
+    } = syncer;
     // If a restore from the archive holds the lock for too long, go on to fetch blocks from this peer.
-    let Ok(_one) = tokio::time::timeout(PATIENCE, syncer.restoring.lock()).await else { return Ok(()) };
+    let Ok(_one) = tokio::time::timeout(PATIENCE, syncer.restoring.lock()).await else {
+        return Ok(());
+    };
     let snapshots = ledger.snapshots.clone();
-    let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else { return Ok(()) };
+    let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else {
+        return Ok(());
+    };
     let sequence = offered.index.sequence;
     if sequence < snapshots.min_useful_height(ledger.state().head().sequence) {
         return Ok(());
@@ -185,8 +210,20 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     Ok(())
 }
 
-async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
-    let (Syncer { ledger, peers, executor, .. }, vote) = (syncer, &certificate.vote);
+async fn sync_from(
+    peer: &PublicKey,
+    certificate: &Certificate,
+    syncer: &Syncer,
+) -> Result<(), String> {
+    let (
+        Syncer {
+            ledger,
+            peers,
+            executor,
+            ..
+        },
+        vote,
+    ) = (syncer, &certificate.vote);
     let checkpoint = match peers.ask(peer, &Request::Checkpoint(vote.sequence)).await? {
         Response::Checkpoint(checkpoint) => checkpoint,
         Response::Nothing => return Err("the peer does not have the requested checkpoint".into()),
@@ -194,7 +231,13 @@ async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer)
     };
     let trusted = TrustedCheckpoint::matching(&checkpoint, certificate)?;
     let ask = async |from: u64| {
-        let (request, asked) = (Request::Blocks { from, checkpoint: vote.sequence }, Instant::now());
+        let (request, asked) = (
+            Request::Blocks {
+                from,
+                checkpoint: vote.sequence,
+            },
+            Instant::now(),
+        );
         match peers.ask(peer, &request).await? {
             Response::Blocks(blocks, path) => Ok((blocks, path, asked.elapsed())),
             _ => Err(String::from("the peer does not have the requested blocks")),
@@ -211,21 +254,38 @@ async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer)
             _ => ask(next.0).await?,
         };
         // Count 1000 bytes for each header, so that empty blocks also count as progress.
-        pace.add(waited, blocks.iter().map(|block| 1000 + block.payload_bytes() as u64).sum());
-        let checked =
-            trusted.prove_run(&ledger.chain, (next, &blocks), &path)?.check_extends(&blocks, ledger);
+        pace.add(
+            waited,
+            blocks
+                .iter()
+                .map(|block| 1000 + block.payload_bytes() as u64)
+                .sum(),
+        );
+        let checked = trusted
+            .prove_run(&ledger.chain, (next, &blocks), &path)?
+            .check_extends(&blocks, ledger);
         if let Err(Rejection::Detached(_)) = checked {
             // The certified history does not extend the local one. It is a fork if a final block differs.
             let first = Sequence(ledger.heights().stable).next();
             let (blocks, path, _) = ask(first.0).await?;
-            trusted.prove_run(&ledger.chain, (first, &blocks), &path)?.check_extends(&blocks, ledger)?;
+            trusted
+                .prove_run(&ledger.chain, (first, &blocks), &path)?
+                .check_extends(&blocks, ledger)?;
         }
         checked?;
         let (step, done, of) = ("executing blocks", next.0 - 1, vote.sequence.0);
-        syncer.status.record_progress(Some(Progress { step, done, of }));
+        syncer
+            .status
+            .record_progress(Some(Progress { step, done, of }));
         // Fetch the next run of blocks while this one is executed.
         let behind = next.0 + blocks.len() as u64;
-        let fetching = async { if behind <= vote.sequence.0 { Some(ask(behind).await) } else { None } };
+        let fetching = async {
+            if behind <= vote.sequence.0 {
+                Some(ask(behind).await)
+            } else {
+                None
+            }
+        };
         let (replayed, fetched) = tokio::join!(executor.replay(blocks), fetching);
         replayed?;
         ahead = fetched.map(|response| (behind, response));

@@ -26,7 +26,11 @@ impl SyncStatus {
 
     /// Records how many files of a snapshot have arrived.
     pub(super) fn record_fetching(&self, (done, of): (u64, u64)) {
-        self.record_progress(Some(Progress { step: "fetching the state", done, of }));
+        self.record_progress(Some(Progress {
+            step: "fetching the state",
+            done,
+            of,
+        }));
     }
 
     /// Returns the highest block that this process took from the archive.
@@ -36,7 +40,8 @@ impl SyncStatus {
 
     /// Records that blocks or a snapshot up to this height came from the archive.
     pub(crate) fn record_from_archive(&self, height: Sequence) {
-        self.height_from_archive.fetch_max(height.0, Ordering::Relaxed);
+        self.height_from_archive
+            .fetch_max(height.0, Ordering::Relaxed);
     }
 }
 
@@ -64,7 +69,11 @@ impl Step {
     pub(crate) fn after(before: Option<Self>, now: Progress) -> Self {
         match before.filter(|before| before.now.step == now.step && before.now.done <= now.done) {
             Some(before) => Self { now, ..before },
-            None => Self { now, begun: Instant::now(), first: now.done },
+            None => Self {
+                now,
+                begun: Instant::now(),
+                first: now.done,
+            },
         }
     }
 

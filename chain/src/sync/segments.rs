@@ -51,7 +51,9 @@ impl Recovery {
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let (mut failures, mut ahead): (_, Option<Fetched>) = (0, None);
-        let ArchiveMemory { client, invalid, .. } = known;
+        let ArchiveMemory {
+            client, invalid, ..
+        } = known;
         loop {
             let height = syncer.ledger.state().head().sequence;
             if height >= wanted || failures == MAX_INVALID_SEGMENTS {
@@ -59,17 +61,23 @@ impl Recovery {
             }
             let (name, fetched) = match ahead.take() {
                 Some(fetched) => (fetched.name, Ok(fetched)),
-                None => match next_file(buckets, invalid, &self.rule, (height.next(), wanted)).await? {
-                    Some(name) => (name, self.fetch(&name, buckets, &syncer.ledger).await),
-                    None => return Ok(()),
-                },
+                None => {
+                    match next_file(buckets, invalid, &self.rule, (height.next(), wanted)).await? {
+                        Some(name) => (name, self.fetch(&name, buckets, &syncer.ledger).await),
+                        None => return Ok(()),
+                    }
+                }
             };
             let taken = match fetched {
                 Ok(fetched) => {
                     let executing = self.execute((fetched, wanted), buckets, client, syncer);
                     let executing = tokio::time::timeout(SEGMENT_TIMEOUT, executing);
-                    let fetching =
-                        self.fetch_next(buckets, invalid, (name.last.next(), wanted), &syncer.ledger);
+                    let fetching = self.fetch_next(
+                        buckets,
+                        invalid,
+                        (name.last.next(), wanted),
+                        &syncer.ledger,
+                    );
                     tokio::pin!(executing, fetching);
                     // If execution fails, do not wait for the prefetch.
                     let (executed, next) = tokio::select! {
@@ -111,13 +119,21 @@ impl Recovery {
     /// Downloads and proves the blocks up to `wanted` without executing them, for benchmarks. Returns the
     /// bytes downloaded.
     #[cfg(feature = "testing")]
-    pub(crate) async fn prove_all(&self, wanted: Sequence, ledger: &Ledger) -> Result<u64, ArchiveError> {
-        let (buckets, invalid) = (Buckets::open(&self.store, ledger).await?, NameSet::default());
+    pub(crate) async fn prove_all(
+        &self,
+        wanted: Sequence,
+        ledger: &Ledger,
+    ) -> Result<u64, ArchiveError> {
+        let (buckets, invalid) = (
+            Buckets::open(&self.store, ledger).await?,
+            NameSet::default(),
+        );
         let (mut next, mut bytes) = (Sequence(1), 0);
         while next <= wanted {
             let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;
-            let Fetched { path, last, .. } =
-                self.fetch(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger).await?;
+            let Fetched { path, last, .. } = self
+                .fetch(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger)
+                .await?;
             self.prove(&last, &buckets, &ledger.client).await?;
             (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
             self.tidy();
@@ -138,15 +154,21 @@ impl Recovery {
         if place.0 > place.1 {
             return None;
         }
-        let name = next_file(buckets, invalid, &self.rule, place).await.ok()??;
+        let name = next_file(buckets, invalid, &self.rule, place)
+            .await
+            .ok()??;
         self.fetch(&name, buckets, ledger).await.ok()
     }
 
     /// Deletes downloaded segments that were not executed. They can take hundreds of megabytes.
     pub(super) fn tidy(&self) {
-        let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
-        let fetched =
-            entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|e| e == FETCHED));
+        let entries = std::fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let fetched = entries
+            .map(|entry| entry.path())
+            .filter(|path| path.extension().is_some_and(|e| e == FETCHED));
         fetched.for_each(|path| drop(std::fs::remove_file(path)));
     }
 
@@ -157,9 +179,11 @@ impl Recovery {
         buckets: &Buckets,
         ledger: &Ledger,
     ) -> Result<Fetched, ArchiveError> {
-        let fetched =
-            wmall_transport::progress::timeout(SEGMENT_TIMEOUT, self.fetch_in_time(name, buckets, ledger))
-                .await;
+        let fetched = wmall_transport::progress::timeout(
+            SEGMENT_TIMEOUT,
+            self.fetch_in_time(name, buckets, ledger),
+        )
+        .await;
         fetched.unwrap_or(Err(ArchiveError::Late(SEGMENT_TIMEOUT)))
     }
 
@@ -171,8 +195,12 @@ impl Recovery {
     ) -> Result<Fetched, ArchiveError> {
         let _frame = Frame::enter("fetching a segment");
         // The path includes the range, because the same file may be in use under another name.
-        let ArchiveName { first, last, file, .. } = name;
-        let path = self.directory.join(format!("{first}-{last}-{file}.{FETCHED}"));
+        let ArchiveName {
+            first, last, file, ..
+        } = name;
+        let path = self
+            .directory
+            .join(format!("{first}-{last}-{file}.{FETCHED}"));
         let max = max_segment_bytes(&self.rule, ledger.config.checkpoint_interval);
         tokio::fs::create_dir_all(&self.directory).await?;
         let first = buckets.start_of(name, &ledger.chain).await?.first;
@@ -184,15 +212,22 @@ impl Recovery {
         // Use at most half of the free space, because a full disk would stop the validator.
         let room = wmall_runtime::volume::free_bytes(&self.directory)? / 2;
         let chain = ledger.chain;
-        let last =
-            buckets.fetch_and_read(name, &path, (max, room), move |from| last_header(from, &chain)).await?;
+        let last = buckets
+            .fetch_and_read(name, &path, (max, room), move |from| {
+                last_header(from, &chain)
+            })
+            .await?;
         if last.sequence != name.last {
             return Err(ArchiveError::NotProven(format!(
                 "the segment ends at block {}, which does not match its name",
                 last.sequence
             )));
         }
-        Ok(Fetched { name: *name, path, last })
+        Ok(Fetched {
+            name: *name,
+            path,
+            last,
+        })
     }
 
     /// Proves a segment, then executes its blocks up to `wanted`. It must not go further, because an epoch
@@ -210,9 +245,13 @@ impl Recovery {
         // Advance the client only to the segment's epoch, not to its proof's: the next segments may have
         // proofs from earlier epochs than that.
         follow(last.epoch, buckets, client).await?;
-        let mut reader = SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
+        let mut reader =
+            SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
         loop {
-            let (from, ledger) = (syncer.ledger.state().head().sequence.next(), syncer.ledger.clone());
+            let (from, ledger) = (
+                syncer.ledger.state().head().sequence.next(),
+                syncer.ledger.clone(),
+            );
             let blocks = crate::spawn::blocking(move || {
                 let blocks = next_blocks(&mut reader, proven, from..=wanted, &ledger);
                 (reader, blocks)
@@ -225,7 +264,11 @@ impl Recovery {
                 return Ok(());
             };
             syncer.status.record_from_archive(last.header.sequence);
-            syncer.executor.replay(blocks).await.map_err(ArchiveError::NotProven)?;
+            syncer
+                .executor
+                .replay(blocks)
+                .await
+                .map_err(ArchiveError::NotProven)?;
         }
     }
 }

@@ -33,34 +33,44 @@ impl Server {
             _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
             Request::Checkpoint(sequence) => {
                 let found = self.ledger.state().checkpoint(sequence).ok().flatten();
-                found.map_or(Response::Nothing, |checkpoint| Response::Checkpoint(Box::new(checkpoint)))
+                found.map_or(Response::Nothing, |checkpoint| {
+                    Response::Checkpoint(Box::new(checkpoint))
+                })
             }
-            Request::Blocks { from, checkpoint } => {
-                blocks(&self.ledger, from, checkpoint).unwrap_or_else(|error| {
+            Request::Blocks { from, checkpoint } => blocks(&self.ledger, from, checkpoint)
+                .unwrap_or_else(|error| {
                     tracing::warn!(
                         name: "blocks_can_t_be_handed_out",
                         %error,
                         "cannot read the blocks that a peer requested"
                     );
                     Response::Nothing
-                })
-            }
+                }),
             Request::Submit(transactions) => {
                 // All followers share one mempool quota.
                 let source = Source(is_follower.then(|| "validators without a seat".into()));
                 let taken = self.mempool.submit(&transactions, &source);
-                Response::Submitted(taken.iter().map(|response| response.retry_after_ms.is_some()).collect())
+                Response::Submitted(
+                    taken
+                        .iter()
+                        .map(|response| response.retry_after_ms.is_some())
+                        .collect(),
+                )
             }
-            Request::Segment => {
-                self.archive.segment().map_or(Response::Nothing, |start| Response::Segment(Box::new(start)))
-            }
+            Request::Segment => self.archive.segment().map_or(Response::Nothing, |start| {
+                Response::Segment(Box::new(start))
+            }),
             Request::Snapshot => {
                 let newest = self.ledger.snapshots.newest();
-                newest.map_or(Response::Nothing, |newest| Response::Snapshot(Box::new((*newest).clone())))
+                newest.map_or(Response::Nothing, |newest| {
+                    Response::Snapshot(Box::new((*newest).clone()))
+                })
             }
             Request::File { file, offset } => {
-                let snapshots = Some(&self.ledger.snapshots).filter(|snapshots| snapshots.has(&file));
-                let read = snapshots.and_then(|snapshots| read_part(&snapshots.path(&file), offset).ok());
+                let snapshots =
+                    Some(&self.ledger.snapshots).filter(|snapshots| snapshots.has(&file));
+                let read =
+                    snapshots.and_then(|snapshots| read_part(&snapshots.path(&file), offset).ok());
                 read.map_or(Response::Nothing, Response::File)
             }
         }
@@ -74,17 +84,25 @@ fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn blocks(ledger: &Ledger, from: u64, checkpoint: Sequence) -> Result<Response, wmall_ledger::StateError> {
+fn blocks(
+    ledger: &Ledger,
+    from: u64,
+    checkpoint: Sequence,
+) -> Result<Response, wmall_ledger::StateError> {
     let (mut found, mut bytes) = (Vec::new(), 0);
     for height in from..=checkpoint.0.min(from.saturating_add(RESPONSE_BLOCKS)) {
-        let Some(block) = ledger.blocks.read(Sequence(height))? else { break };
+        let Some(block) = ledger.blocks.read(Sequence(height))? else {
+            break;
+        };
         bytes += block.payload_bytes();
         found.push(block);
         if bytes >= RESPONSE_BYTES {
             break;
         }
     }
-    let Some(last) = found.last() else { return Ok(Response::Nothing) };
+    let Some(last) = found.last() else {
+        return Ok(Response::Nothing);
+    };
     let path = ledger.blocks.prove(last.header.sequence.0, checkpoint)?;
     Ok(Response::Blocks(found, path))
 }

@@ -48,9 +48,14 @@ pub(super) struct TrustedCheckpoint<'a>(&'a Checkpoint);
 
 impl<'a> TrustedCheckpoint<'a> {
     /// Trusts a checkpoint that matches a certificate which the caller has already verified.
-    pub(super) fn matching(checkpoint: &'a Checkpoint, verified: &Certificate) -> Result<Self, Rejection> {
+    pub(super) fn matching(
+        checkpoint: &'a Checkpoint,
+        verified: &Certificate,
+    ) -> Result<Self, Rejection> {
         if checkpoint.digest() != verified.vote.digest {
-            return Err(Rejection::NotProven("the checkpoint does not match its certificate".into()));
+            return Err(Rejection::NotProven(
+                "the checkpoint does not match its certificate".into(),
+            ));
         }
         Ok(Self(checkpoint))
     }
@@ -60,7 +65,9 @@ impl<'a> TrustedCheckpoint<'a> {
         certified: &'a CertifiedCheckpoint,
         client: &LightClient,
     ) -> Result<Self, Rejection> {
-        client.check(certified, &Zip215).map_err(|why| Rejection::NotProven(why.to_string()))?;
+        client
+            .check(certified, &Zip215)
+            .map_err(|why| Rejection::NotProven(why.to_string()))?;
         Ok(Self(&certified.checkpoint))
     }
 
@@ -69,7 +76,10 @@ impl<'a> TrustedCheckpoint<'a> {
         // Leaf 0 of the history is the chain id, so block N is leaf N.
         let place = (header.sequence.0, self.0.sequence.0.saturating_add(1));
         if !verify_inclusion(&self.0.history, place, &header.hash(), path) {
-            return Err(Rejection::NotProven(format!("block {} is not part of the chain", header.sequence)));
+            return Err(Rejection::NotProven(format!(
+                "block {} is not part of the chain",
+                header.sequence
+            )));
         }
         Ok(ProvenBlock(header.sequence))
     }
@@ -85,15 +95,21 @@ impl<'a> TrustedCheckpoint<'a> {
         path: &[Digest],
     ) -> Result<ProvenBlock, Rejection> {
         let reject = |why| Err(Rejection::NotProven(why));
-        let Some(last) = blocks.last() else { return reject("no blocks were sent".into()) };
+        let Some(last) = blocks.last() else {
+            return reject("no blocks were sent".into());
+        };
         let mut parent = None;
         for (height, block) in (first.0..).zip(blocks) {
             let header = &block.header;
             if header.sequence.0 != height || parent.is_some_and(|parent| parent != header.parent) {
-                return reject(format!("block {height} does not follow the block before it"));
+                return reject(format!(
+                    "block {height} does not follow the block before it"
+                ));
             }
             if block.proposal().digest(chain) != header.proposal {
-                return reject(format!("the batches of block {height} do not match its header"));
+                return reject(format!(
+                    "the batches of block {height} do not match its header"
+                ));
             }
             parent = Some(header.hash());
         }
@@ -109,14 +125,23 @@ impl ProvenBlock {
     /// Compares one block of the run with the local final blocks, and records a fork if its parent differs.
     pub(super) fn check_history(self, header: &Header, ledger: &Ledger) -> Result<(), Rejection> {
         if header.sequence > self.0 {
-            return Err(Rejection::NotProven(format!("block {} is after the proven block", header.sequence)));
+            return Err(Rejection::NotProven(format!(
+                "block {} is after the proven block",
+                header.sequence
+            )));
         }
         let before = Sequence(header.sequence.0.saturating_sub(1));
-        ledger.check_final(before, &header.parent).map_err(Rejection::Fork)
+        ledger
+            .check_final(before, &header.parent)
+            .map_err(Rejection::Fork)
     }
 
     /// Checks that blocks of the run agree with the local final blocks and continue from the local head.
-    pub(super) fn check_extends(self, blocks: &[StoredBlock], ledger: &Ledger) -> Result<(), Rejection> {
+    pub(super) fn check_extends(
+        self,
+        blocks: &[StoredBlock],
+        ledger: &Ledger,
+    ) -> Result<(), Rejection> {
         let (next, head) = {
             let state = ledger.state();
             (state.head().sequence.next(), state.head().hash)
@@ -152,9 +177,15 @@ mod tests {
         let ledger = grown(&mut chain).await;
         let certified = ledger.state().stable().cloned().unwrap();
         let trusted = TrustedCheckpoint::signed(&certified, &ledger.client).unwrap();
-        let blocks: Vec<_> = (1..=3).map(|n| ledger.blocks.read(Sequence(n)).unwrap().unwrap()).collect();
-        let path = ledger.blocks.prove(3, certified.checkpoint.sequence).unwrap();
-        let prove = |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, (Sequence(1), blocks), &path);
+        let blocks: Vec<_> = (1..=3)
+            .map(|n| ledger.blocks.read(Sequence(n)).unwrap().unwrap())
+            .collect();
+        let path = ledger
+            .blocks
+            .prove(3, certified.checkpoint.sequence)
+            .unwrap();
+        let prove =
+            |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, (Sequence(1), blocks), &path);
         let proven = prove(&blocks).unwrap();
         assert_eq!(proven.check_extends(&blocks, &ledger), Ok(()));
         let forgeries: [fn(&mut Vec<StoredBlock>); 5] = [
@@ -167,13 +198,19 @@ mod tests {
         for (number, forge) in forgeries.into_iter().enumerate() {
             let mut forged = blocks.clone();
             forge(&mut forged);
-            assert!(matches!(prove(&forged), Err(Rejection::NotProven(_))), "forgery {number}");
+            assert!(
+                matches!(prove(&forged), Err(Rejection::NotProven(_))),
+                "forgery {number}"
+            );
         }
 
         // To the ledger of another chain, these blocks are a conflicting history.
         let foreign = grown(&mut other).await;
         assert!(TrustedCheckpoint::signed(&certified, &foreign.client).is_err());
-        assert!(matches!(proven.check_extends(&blocks[1..], &foreign), Err(Rejection::Fork(_))));
+        assert!(matches!(
+            proven.check_extends(&blocks[1..], &foreign),
+            Err(Rejection::Fork(_))
+        ));
         drop(foreign);
         assert!(other.parts_of(0).ledger.fork().unwrap().contains("block 1"));
         assert_eq!(ledger.fork(), None);

@@ -29,13 +29,28 @@ impl EmptyValidator {
     pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
         let address = ([127, 0, 0, 1], 0).into();
         let (key, data_dir) = (directory.join("key"), directory.join("data"));
-        let config = RawConfig { key, data_dir, ..RawConfig::new("empty".parse()?, address) }.validate()?;
+        let config = RawConfig {
+            key,
+            data_dir,
+            ..RawConfig::new("empty".parse()?, address)
+        }
+        .validate()?;
         init(&config, InitOptions::default())?;
         let key = KeyFile::load(&config.raw.key)?;
         let parts = open(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.parts;
-        let peers = Peers::bind(address, key.clone(), parts.network(), queues().0, Arc::default())?;
+        let peers = Peers::bind(
+            address,
+            key.clone(),
+            parts.network(),
+            queues().0,
+            Arc::default(),
+        )?;
         let api = Api::new(&config.raw, &key, parts.rpc(peers, parts.reader(None)));
-        Ok(Self { api, ledger: parts.ledger.clone(), rule: genesis.archive })
+        Ok(Self {
+            api,
+            ledger: parts.ledger.clone(),
+            rule: genesis.archive,
+        })
     }
 
     /// Downloads and verifies the archive up to block `last` as catch-up does, but executes nothing. Returns
@@ -43,6 +58,8 @@ impl EmptyValidator {
     pub async fn prove_archive(&self, store: ClientConfig, last: Sequence) -> Outcome<u64> {
         let Self { ledger, rule, .. } = self;
         let archive = (rule.ok_or("the chain has no archive")?, store);
-        Ok(Recovery::new(archive, ledger).prove_all(last, ledger).await?)
+        Ok(Recovery::new(archive, ledger)
+            .prove_all(last, ledger)
+            .await?)
     }
 }

@@ -14,7 +14,11 @@ use crate::signatures::check_each;
 /// the number of transactions that took effect, and the elapsed time.
 ///
 /// With `checks`, all signatures are verified first, as a validator does for a batch from a peer.
-pub fn execute_blocks(genesis: &Genesis, blocks: &[StoredBlock], checks: bool) -> Outcome<(u64, Duration)> {
+pub fn execute_blocks(
+    genesis: &Genesis,
+    blocks: &[StoredBlock],
+    checks: bool,
+) -> Outcome<(u64, Duration)> {
     let (chain, mut state) = (genesis.id(), BTreeMap::<Key, Vec<u8>>::new());
     let apply = |state: &mut BTreeMap<Key, Vec<u8>>, writes: Writes| {
         for (key, value) in writes {
@@ -40,8 +44,18 @@ pub fn execute_blocks(genesis: &Genesis, blocks: &[StoredBlock], checks: bool) -
         let header = &stored.header;
         let (sequence, epoch, time) = (header.sequence, header.epoch, header.time);
         let (parent, proposal) = (header.parent, header.proposal);
-        let executed =
-            execute(&Modules, &state, &Block { sequence, epoch, time, parent, proposal, transactions })?;
+        let executed = execute(
+            &Modules,
+            &state,
+            &Block {
+                sequence,
+                epoch,
+                time,
+                parent,
+                proposal,
+                transactions,
+            },
+        )?;
         if executed.header != *header {
             return Err(format!("executing block {sequence} produced a different header").into());
         }

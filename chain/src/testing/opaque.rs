@@ -29,7 +29,11 @@ const ENVELOPES_PER_BATCH: usize = 4;
 /// batch if it is lower.
 ///
 /// Calls `ordered` with each envelope's latency from the mempool to a durable block.
-pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
+pub async fn run_with_opaque_load(
+    config: Config,
+    under_way: usize,
+    ordered: fn(Duration),
+) -> Outcome<()> {
     let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
     let running = run_on(config, disks, Shutdown::new(), inside);
     let loading = tokio::spawn(async move {
@@ -47,7 +51,9 @@ async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome
     loop {
         while open.len() + ENVELOPES_PER_BATCH <= under_way {
             let since = Instant::now();
-            let envelopes = (0..ENVELOPES_PER_BATCH).map(|_| envelope(parts)).collect::<Outcome<Vec<_>>>()?;
+            let envelopes = (0..ENVELOPES_PER_BATCH)
+                .map(|_| envelope(parts))
+                .collect::<Outcome<Vec<_>>>()?;
             for answer in parts.mempool.submit(&envelopes, &Source::default()) {
                 match (answer.id, answer.refused) {
                     (Some(id), None) => open.push_back((since, TransactionId(id.0))),
@@ -66,7 +72,16 @@ async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome
 
 /// Builds an envelope. Each has its own sender, so that none waits for another's nonce.
 fn envelope(parts: &Parts) -> Outcome<Vec<u8>> {
-    let body = Body { module: u16::MAX, payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES] };
+    let body = Body {
+        module: u16::MAX,
+        payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES],
+    };
     let (key, until) = (KeyFile::generate()?, parts.clock.now().0 + 600_000);
-    Ok(encode(&key.sign(Unsigned::new(&parts.ledger.chain, key.account(), 0, until, body))))
+    Ok(encode(&key.sign(Unsigned::new(
+        &parts.ledger.chain,
+        key.account(),
+        0,
+        until,
+        body,
+    ))))
 }

@@ -30,11 +30,17 @@ pub struct SnapshotTrial {
 impl SnapshotTrial {
     /// Builds a state from `leaves` and the genesis in an empty directory. This is fastest if the leaves are
     /// sorted by key.
-    pub fn new(directory: &Path, genesis: Genesis, leaves: impl Iterator<Item = Leaf>) -> Outcome<Self> {
+    pub fn new(
+        directory: &Path,
+        genesis: Genesis,
+        leaves: impl Iterator<Item = Leaf>,
+    ) -> Outcome<Self> {
         let snapshots = Arc::new(Snapshots::open(&directory.join("snapshots"), 1)?);
         let disk = Arc::new(RealDisk::open(directory.join("blocks"))?);
         let blocks = BlockLog::open(directory, disk, &genesis.id(), || None::<Empty<Digest>>)?;
-        let store = Box::new(Buffered::new(LsmStore::create_anew(&directory.join("state"))?));
+        let store = Box::new(Buffered::new(LsmStore::create_anew(
+            &directory.join("state"),
+        )?));
         let mut leaves = leaves.peekable();
         let mut state = LedgerState::open(store, (&genesis, &Default::default()), |new| {
             while leaves.peek().is_some() {
@@ -57,21 +63,44 @@ impl SnapshotTrial {
         };
         let digest = state.add(&header, Writes::new(), true)?;
         let (epoch, sequence) = (header.epoch, header.sequence);
-        let vote = Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest };
-        state.make_stable(&Certificate { vote, signers: Vec::new(), signatures: Vec::new() })?;
+        let vote = Vote {
+            epoch,
+            kind: VoteKind::Checkpoint,
+            view: View(0),
+            sequence,
+            digest,
+        };
+        state.make_stable(&Certificate {
+            vote,
+            signers: Vec::new(),
+            signatures: Vec::new(),
+        })?;
         blocks.restart_after(sequence, [before.hash, header.hash()].iter().map(leaf))?;
-        Ok(Self { genesis, state, blocks, snapshots })
+        Ok(Self {
+            genesis,
+            state,
+            blocks,
+            snapshots,
+        })
     }
 
     /// Takes the snapshot, and returns the ids and paths of its files.
     pub fn take(&self) -> Outcome<Vec<(FileId, PathBuf)>> {
         take(
             &self.snapshots,
-            self.state.freeze()?.ok_or("the state has no stable checkpoint")?,
+            self.state
+                .freeze()?
+                .ok_or("the state has no stable checkpoint")?,
             &self.blocks,
         )?;
-        let snapshot = self.snapshots.newest().ok_or("no snapshot has been taken")?;
-        Ok(snapshot.files().map(|file| (file, self.snapshots.path(&file))).collect())
+        let snapshot = self
+            .snapshots
+            .newest()
+            .ok_or("no snapshot has been taken")?;
+        Ok(snapshot
+            .files()
+            .map(|file| (file, self.snapshots.path(&file)))
+            .collect())
     }
 
     /// Rebuilds the state from the snapshot in `directory`, which receives the new state database. Every part
@@ -79,7 +108,10 @@ impl SnapshotTrial {
     pub fn restore(&self, directory: &Path) -> Outcome<()> {
         let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
         let mut state = LedgerState::open(store, (&self.genesis, &Default::default()), |_| Ok(()))?;
-        let snapshot = self.snapshots.newest().ok_or("no snapshot has been taken")?;
+        let snapshot = self
+            .snapshots
+            .newest()
+            .ok_or("no snapshot has been taken")?;
         self.snapshots.load(&snapshot, &mut state)?;
         state.flush();
         Ok(())

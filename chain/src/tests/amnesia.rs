@@ -33,11 +33,27 @@ async fn a_wiped_validator_rejoins() {
     }
     (0..4).for_each(|i| chain.start(i));
     chain.put(1, 15..18).await;
-    let (client, user) = (chain.client(3).await, Subject::Account(chain.user.account().into()));
-    let mut history = client.follow_history(user, PlaceView::default()).await.unwrap();
+    let (client, user) = (
+        chain.client(3).await,
+        Subject::Account(chain.user.account().into()),
+    );
+    let mut history = client
+        .follow_history(user, PlaceView::default())
+        .await
+        .unwrap();
     for nonce in 0..18 {
-        let entry = tokio::time::timeout(LONG, history.next()).await.unwrap().unwrap().unwrap();
-        assert_eq!(decode::<Transaction>(&entry.transaction.0).unwrap().unsigned.nonce, nonce);
+        let entry = tokio::time::timeout(LONG, history.next())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            decode::<Transaction>(&entry.transaction.0)
+                .unwrap()
+                .unsigned
+                .nonce,
+            nonce
+        );
     }
     for i in 0..4 {
         chain.stop(i).await;
@@ -56,8 +72,13 @@ async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
     bytes[100] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
     chain.start(2);
-    chain.wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1).await;
-    assert!(chain.data(2).join("votes.former").exists(), "the damaged log is kept for inquiry");
+    chain
+        .wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1)
+        .await;
+    assert!(
+        chain.data(2).join("votes.former").exists(),
+        "the damaged log is kept for inquiry"
+    );
     chain.put(2, 10..12).await;
     for i in 0..4 {
         chain.stop(i).await;
@@ -69,7 +90,13 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
     let chain = Chain::new(4);
     let has_forgotten = |i: usize| {
         let key = KeyFile::load(&chain.configs[i].raw.key).unwrap();
-        let opened = open(&chain.configs[i], &real_disks(&chain.data(i)), &key, &chain.genesis).unwrap();
+        let opened = open(
+            &chain.configs[i],
+            &real_disks(&chain.data(i)),
+            &key,
+            &chain.genesis,
+        )
+        .unwrap();
         opened.votes.durable().amnesia.is_some()
     };
     assert_eq!([0, 1, 2, 0, 1, 2].map(has_forgotten), [false; 6]);
@@ -92,13 +119,32 @@ async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
-    let (key, until) =
-        (KeyFile::load(&chain.configs[2].raw.key).unwrap(), wmall_runtime::clock::now_ms() + 60_000);
+    let (key, until) = (
+        KeyFile::load(&chain.configs[2].raw.key).unwrap(),
+        wmall_runtime::clock::now_ms() + 60_000,
+    );
     let act = duties::Act::Rejoin { nonce: Nonce(7) };
-    let rejoin = key.sign(Unsigned::new(&chain.genesis.id(), key.account(), 0, until, act.body()));
-    chain.client(0).await.submit(vec![Bytes(encode(&rejoin))]).await.unwrap();
-    let ended = tokio::time::timeout(LONG, chain.running[2].take().unwrap().task).await.unwrap().unwrap();
-    assert!(matches!(&ended, Err(RunError::TwoVoices(why)) if why.contains("rejoins")), "{ended:?}");
+    let rejoin = key.sign(Unsigned::new(
+        &chain.genesis.id(),
+        key.account(),
+        0,
+        until,
+        act.body(),
+    ));
+    chain
+        .client(0)
+        .await
+        .submit(vec![Bytes(encode(&rejoin))])
+        .await
+        .unwrap();
+    let ended = tokio::time::timeout(LONG, chain.running[2].take().unwrap().task)
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(
+        matches!(&ended, Err(RunError::TwoVoices(why)) if why.contains("rejoins")),
+        "{ended:?}"
+    );
     for i in [0, 1, 3] {
         chain.stop(i).await;
     }

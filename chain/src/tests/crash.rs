@@ -56,13 +56,22 @@ impl Chain {
         let deadline = tokio::time::Instant::now() + LONG;
         while !self.running[i].as_ref().unwrap().task.is_finished() {
             // A validator that exits meanwhile may never respond, so use a short timeout.
-            let client = WsClientBuilder::default().request_timeout(Duration::from_secs(1)).build(&url).await;
+            let client = WsClientBuilder::default()
+                .request_timeout(Duration::from_secs(1))
+                .build(&url)
+                .await;
             if let Ok(client) = client
-                && client.status().await.is_ok_and(|status| status.state == "active")
+                && client
+                    .status()
+                    .await
+                    .is_ok_and(|status| status.state == "active")
             {
                 return true;
             }
-            assert!(tokio::time::Instant::now() < deadline, "it neither votes nor ends");
+            assert!(
+                tokio::time::Instant::now() < deadline,
+                "it neither votes nor ends"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         false
@@ -84,12 +93,18 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
     // The others can make progress without validator 3, so wait for it. Another test covers disk failures
     // while the logs are opened.
     chain.wait(3, "it has begun", |s| s.state == "active").await;
-    let kinds =
-        [(Fault::PowerCut, Crash::Tear), (Fault::IoError, Crash::Drop), (Fault::Full, Crash::Reorder)];
+    let kinds = [
+        (Fault::PowerCut, Crash::Tear),
+        (Fault::IoError, Crash::Drop),
+        (Fault::Full, Crash::Reorder),
+    ];
     let mut nonce = 3;
     for round in 0..std::env::var("WMALL_ROUNDS").map_or(3, |n| n.parse::<u64>().unwrap()) {
         let (fault, crash) = kinds[round as usize % kinds.len()];
-        while chain.running[3].as_ref().is_some_and(|running| !running.task.is_finished()) {
+        while chain.running[3]
+            .as_ref()
+            .is_some_and(|running| !running.task.is_finished())
+        {
             // Vary the failing operation: a failed sync marker goes unnoticed, since the marker is written
             // again with the next batch.
             disk.fail_at(disk.operations() + 1 + nonce % 17, fault);
@@ -105,12 +120,21 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
             std::fs::remove_dir_all(chain.data(3).join("state")).unwrap();
             std::fs::remove_dir_all(chain.data(3).join("index")).unwrap();
         }
-        let height = chain.wait(0, "the others go on", |_| true).await.final_height;
+        let height = chain
+            .wait(0, "the others go on", |_| true)
+            .await
+            .final_height;
         chain.start(3);
-        chain.wait(3, "it is back", |s| s.state == "active" && s.final_height >= height).await;
+        chain
+            .wait(3, "it is back", |s| {
+                s.state == "active" && s.final_height >= height
+            })
+            .await;
     }
     // No failure lost votes. Otherwise the validator would have had to rejoin in a new epoch.
-    chain.wait(3, "it is in the first epoch", |s| s.epoch == 0).await;
+    chain
+        .wait(3, "it is in the first epoch", |s| s.epoch == 0)
+        .await;
     chain.put(3, nonce..nonce + 3).await;
     for i in 0..4 {
         chain.stop(i).await;
@@ -122,7 +146,10 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_goes_on_wherever_the_power_failed() {
     const SNAPSHOT: u64 = 50;
-    let rule = ArchiveRuleEntry { snapshot_blocks: SNAPSHOT, ..ArchiveRuleEntry::default() };
+    let rule = ArchiveRuleEntry {
+        snapshot_blocks: SNAPSHOT,
+        ..ArchiveRuleEntry::default()
+    };
     let mut chain = Chain::with(4, |file| file.archive = ArchiveEntry::Store(rule));
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..5).await;
@@ -133,8 +160,13 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         nonce += 3;
     }
     for i in 0..3 {
-        let is_index = |file: std::fs::DirEntry| file.path().extension().is_some_and(|name| name == "index");
-        let files = || std::fs::read_dir(chain.data(i).join("snapshots")).unwrap().flatten();
+        let is_index =
+            |file: std::fs::DirEntry| file.path().extension().is_some_and(|name| name == "index");
+        let files = || {
+            std::fs::read_dir(chain.data(i).join("snapshots"))
+                .unwrap()
+                .flatten()
+        };
         chain.wait(i, "a snapshot", |_| files().any(is_index)).await;
     }
     chain.put(0, nonce..nonce + 3).await;
@@ -159,16 +191,30 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
             running.shutdown.request();
             let _ = running.task.await.unwrap();
         } else {
-            chain.running[3].take().unwrap().task.await.unwrap().unwrap_err();
+            chain.running[3]
+                .take()
+                .unwrap()
+                .task
+                .await
+                .unwrap()
+                .unwrap_err();
         }
         disk = disk.crash(Crash::Tear, round);
         round += 1;
     }
-    assert!(round > 3, "it was back before the power failed for the {round}th time");
-    chain.wait(3, "it has all blocks", |s| s.final_height >= height).await;
-    let parts = std::fs::read_dir(chain.data(3).join("snapshots")).unwrap().count();
+    assert!(
+        round > 3,
+        "it was back before the power failed for the {round}th time"
+    );
+    chain
+        .wait(3, "it has all blocks", |s| s.final_height >= height)
+        .await;
+    let parts = std::fs::read_dir(chain.data(3).join("snapshots"))
+        .unwrap()
+        .count();
     assert!(parts > 0, "it did not begin with a snapshot");
-    let end_lying = |chain: &Chain| BTreeSet::from_iter((0..3).flat_map(|i| lying::end(&chain.data(i))));
+    let end_lying =
+        |chain: &Chain| BTreeSet::from_iter((0..3).flat_map(|i| lying::end(&chain.data(i))));
     let mut lies = end_lying(&chain);
     assert!(lies.is_superset(&["file", "snapshot"].into()), "{lies:?}");
     // No blocks are fetched if the newest checkpoint has a snapshot, or if consensus messages suffice to catch up.
@@ -182,7 +228,11 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         let height = chain.wait(0, "some blocks", |_| true).await.final_height;
         (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
         chain.start(3);
-        chain.wait(3, "it has caught up", |s| s.state == "active" && s.final_height >= height).await;
+        chain
+            .wait(3, "it has caught up", |s| {
+                s.state == "active" && s.final_height >= height
+            })
+            .await;
         lies.extend(end_lying(&chain));
         if lies.is_superset(&["blocks", "checkpoint"].into()) {
             break;

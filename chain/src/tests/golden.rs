@@ -29,7 +29,12 @@ impl Golden {
     fn new() -> Self {
         let (genesis, blocks) = decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
         let root = tempfile::tempdir().unwrap();
-        Self { genesis, blocks, config: configure(root.path(), 0), _root: root }
+        Self {
+            genesis,
+            blocks,
+            config: configure(root.path(), 0),
+            _root: root,
+        }
     }
 
     fn open(&self, disk: &SimDisk) -> Result<Opened, RunError> {
@@ -44,7 +49,12 @@ impl Golden {
     }
 
     /// Executes blocks up to `last`, and appends the state digest after each completed block to `executed`.
-    fn run(&self, opened: &mut Opened, last: u64, executed: &mut Vec<Digest>) -> Result<(), RunError> {
+    fn run(
+        &self,
+        opened: &mut Opened,
+        last: u64,
+        executed: &mut Vec<Digest>,
+    ) -> Result<(), RunError> {
         let first = opened.parts.ledger.state().head().sequence.next();
         for height in first.0..=last {
             let state = self.execute(opened, Sequence(height))?;
@@ -61,15 +71,28 @@ impl Golden {
     fn execute(&self, opened: &Opened, sequence: Sequence) -> Result<Digest, RunError> {
         let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
         let batches = vec![([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
-        let store = |(origin, part): &(_, Vec<_>)| StoredBatch { origin: *origin, payload: join_batch(part) };
+        let store = |(origin, part): &(_, Vec<_>)| StoredBatch {
+            origin: *origin,
+            payload: join_batch(part),
+        };
         let stored: Vec<StoredBatch> = batches.iter().map(store).collect();
         let proposal = Proposal {
             epoch: opened.votes.durable().set.epoch(),
             sequence,
-            time_ms: if sequence.0.is_multiple_of(7) { 0 } else { self.genesis.time.0 + 2 * sequence.0 },
-            batches: stored.iter().map(|batch| Batch::digest_of(&batch.origin, &batch.payload)).collect(),
+            time_ms: if sequence.0.is_multiple_of(7) {
+                0
+            } else {
+                self.genesis.time.0 + 2 * sequence.0
+            },
+            batches: stored
+                .iter()
+                .map(|batch| Batch::digest_of(&batch.origin, &batch.payload))
+                .collect(),
         };
-        let added = opened.parts.extender().add_block(&proposal, batches, stored, None)?;
+        let added = opened
+            .parts
+            .extender()
+            .add_block(&proposal, batches, stored, None)?;
         Ok(opened.parts.extender().conclude(added)?.state)
     }
 }
@@ -78,13 +101,34 @@ impl Golden {
 /// they are verified before this point.
 fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Result<(), RunError> {
     let epoch = opened.votes.durable().set.epoch();
-    let vote = Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest };
-    let certificate = Certificate { vote, signers: vec![0b111], signatures: vec![[0; 64]; 3] };
+    let vote = Vote {
+        epoch,
+        kind: VoteKind::Checkpoint,
+        view: View(0),
+        sequence,
+        digest,
+    };
+    let certificate = Certificate {
+        vote,
+        signers: vec![0b111],
+        signatures: vec![[0; 64]; 3],
+    };
     let mut records = vec![Record::Stable(certificate.clone())];
-    let next = opened.parts.ledger.state().checkpoint(sequence)?.unwrap().next;
+    let next = opened
+        .parts
+        .ledger
+        .state()
+        .checkpoint(sequence)?
+        .unwrap()
+        .next;
     if let Some((base, keys)) = next.filter(|(base, _)| *base == sequence) {
         let set = ValidatorSet::new(Epoch(epoch.0 + 1), keys).unwrap();
-        records.push(Record::Epoch { set, base, ended: Some(certificate.clone()), rejoins: false });
+        records.push(Record::Epoch {
+            set,
+            base,
+            ended: Some(certificate.clone()),
+            rejoins: false,
+        });
     }
     opened.votes.append_and_wait(&records)?;
     Ok(opened.parts.ledger.state_mut().make_stable(&certificate)?)
@@ -100,7 +144,17 @@ fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases(
     drop(opened);
     golden.delete_views();
     let again = golden.open(&disk).unwrap();
-    assert_eq!(again.parts.ledger.state().stable().unwrap().checkpoint.digest(), executed[199]);
+    assert_eq!(
+        again
+            .parts
+            .ledger
+            .state()
+            .stable()
+            .unwrap()
+            .checkpoint
+            .digest(),
+        executed[199]
+    );
 }
 
 /// Cuts the power at one disk operation, restarts the validator, and checks that it reaches the state digests
@@ -110,7 +164,9 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let last = wanted.len() as u64;
     disk.fail_at(operation, Fault::PowerCut);
     // The run fails, unless nothing waits for the failed operation.
-    let _ = golden.open(&disk).and_then(|mut opened| golden.run(&mut opened, last, &mut executed));
+    let _ = golden
+        .open(&disk)
+        .and_then(|mut opened| golden.run(&mut opened, last, &mut executed));
     let how = [Crash::Drop, Crash::Tear, Crash::Reorder][operation as usize % 3];
     if operation % 4 < 2 {
         golden.delete_views();
@@ -119,12 +175,18 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let mut opened = golden.open(&disk.crash(how, operation)).expect(&place);
     let low = opened.votes.durable().low();
     assert_eq!(
-        (opened.parts.ledger.state().head().sequence, opened.votes.durable().amnesia),
+        (
+            opened.parts.ledger.state().head().sequence,
+            opened.votes.durable().amnesia
+        ),
         (low, None),
         "{place}"
     );
     for height in (1..=executed.len() as u64).map(Sequence) {
-        assert!(opened.parts.ledger.blocks.read(height).unwrap().is_some(), "block {height} is lost {place}");
+        assert!(
+            opened.parts.ledger.blocks.read(height).unwrap().is_some(),
+            "block {height} is lost {place}"
+        );
     }
     executed.truncate(low.0 as usize);
     golden.run(&mut opened, last, &mut executed).expect(&place);
@@ -141,7 +203,9 @@ fn cut_power_in(blocks: RangeInclusive<u64>) {
     });
     golden.run(&mut opened, *blocks.end(), &mut wanted).unwrap();
     let operations = before + 1..=disk.operations();
-    golden.run(&mut opened, blocks.end().next_multiple_of(10), &mut wanted).unwrap();
+    golden
+        .run(&mut opened, blocks.end().next_multiple_of(10), &mut wanted)
+        .unwrap();
     println!("blocks {blocks:?}: the power fails at operations {operations:?}");
     operations.for_each(|operation| cut_power_at(operation, &wanted));
 }

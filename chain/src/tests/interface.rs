@@ -19,7 +19,10 @@ async fn connections_of_users_are_bounded() {
     }
     let mut late = Box::pin(chain.client(0));
     let waited = tokio::time::timeout(Duration::from_secs(1), &mut late).await;
-    assert!(waited.is_err(), "there is room for one more than there should be");
+    assert!(
+        waited.is_err(),
+        "there is room for one more than there should be"
+    );
     drop(all.pop());
     late.await.status().await.unwrap();
     drop(all);
@@ -31,11 +34,18 @@ async fn connections_of_users_are_bounded() {
 async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) -> String {
     let body = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_status"}"#;
     let length = length.unwrap_or(body.len());
-    let head = format!("host: {address}\r\ncontent-type: application/json\r\ncontent-length: {length}");
+    let head =
+        format!("host: {address}\r\ncontent-type: application/json\r\ncontent-length: {length}");
     let mut stream = BufReader::new(tokio::net::TcpStream::connect(address).await.unwrap());
-    stream.write_all(format!("POST / HTTP/1.1\r\n{headers}{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+    stream
+        .write_all(format!("POST / HTTP/1.1\r\n{headers}{head}\r\n\r\n{body}").as_bytes())
+        .await
+        .unwrap();
     let mut line = String::new();
-    tokio::time::timeout(LONG, stream.read_line(&mut line)).await.unwrap().unwrap();
+    tokio::time::timeout(LONG, stream.read_line(&mut line))
+        .await
+        .unwrap()
+        .unwrap();
     line.split(' ').nth(1).unwrap().into()
 }
 
@@ -43,15 +53,40 @@ async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) ->
 async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
     let mut chain = Chain::new(4);
     chain.start(0);
-    let (client, rpc) = (chain.client(0).await, chain.configs[0].raw.rpc.clone().unwrap());
-    assert_eq!(client.submit(vec![chain.record(0); 100]).await.unwrap().len(), 100);
-    let refused = client.submit(vec![chain.record(0); 101]).await.unwrap_err().to_string();
+    let (client, rpc) = (
+        chain.client(0).await,
+        chain.configs[0].raw.rpc.clone().unwrap(),
+    );
+    assert_eq!(
+        client
+            .submit(vec![chain.record(0); 100])
+            .await
+            .unwrap()
+            .len(),
+        100
+    );
+    let refused = client
+        .submit(vec![chain.record(0); 101])
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("100 transactions at most"), "{refused}");
     assert_eq!(status_of(rpc.listen, "", None).await, "200");
     assert_eq!(status_of(rpc.listen, "", Some((10 << 20) + 1)).await, "413");
-    assert_eq!(status_of(rpc.listen, "origin: https://shop.example\r\n", None).await, "403");
-    let rpc = Some(RpcConfig { listen: "0.0.0.0:7700".parse().unwrap(), ..rpc });
-    let refused = RawConfig { rpc, ..chain.configs[0].raw.clone() }.validate().unwrap_err();
+    assert_eq!(
+        status_of(rpc.listen, "origin: https://shop.example\r\n", None).await,
+        "403"
+    );
+    let rpc = Some(RpcConfig {
+        listen: "0.0.0.0:7700".parse().unwrap(),
+        ..rpc
+    });
+    let refused = RawConfig {
+        rpc,
+        ..chain.configs[0].raw.clone()
+    }
+    .validate()
+    .unwrap_err();
     assert!(refused.contains("[rpc.access]"), "{refused}");
     chain.stop(0).await;
 }
@@ -62,11 +97,29 @@ async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full
     chain.configs[0].raw.pool_transactions = 2;
     chain.start(0);
     let client = chain.client(0).await;
-    let id = client.submit(vec![chain.record(0)]).await.unwrap()[0].id.unwrap();
-    assert_eq!(client.wait(id, Stage::Stored, 60_000).await.unwrap().stage, Stage::Stored);
-    let answers = client.submit((5..8).map(|nonce| chain.record(nonce)).collect()).await.unwrap();
-    let answers: Vec<_> = answers.iter().map(|answer| (answer.code, answer.retry_after_ms)).collect();
-    assert_eq!(answers, [(None, None), (None, None), (Some(RefusalCode::PoolFull), Some(500))]);
+    let id = client.submit(vec![chain.record(0)]).await.unwrap()[0]
+        .id
+        .unwrap();
+    assert_eq!(
+        client.wait(id, Stage::Stored, 60_000).await.unwrap().stage,
+        Stage::Stored
+    );
+    let answers = client
+        .submit((5..8).map(|nonce| chain.record(nonce)).collect())
+        .await
+        .unwrap();
+    let answers: Vec<_> = answers
+        .iter()
+        .map(|answer| (answer.code, answer.retry_after_ms))
+        .collect();
+    assert_eq!(
+        answers,
+        [
+            (None, None),
+            (None, None),
+            (Some(RefusalCode::PoolFull), Some(500))
+        ]
+    );
     chain.stop(0).await;
 }
 
@@ -75,17 +128,45 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let client = chain.client(0).await;
-    let replaced = chain.act(1, Record { topic: "other".into(), data: Vec::new() }.body());
-    assert_eq!(client.submit(vec![replaced.clone()]).await.unwrap()[0].code, None);
+    let replaced = chain.act(
+        1,
+        Record {
+            topic: "other".into(),
+            data: Vec::new(),
+        }
+        .body(),
+    );
+    assert_eq!(
+        client.submit(vec![replaced.clone()]).await.unwrap()[0].code,
+        None
+    );
     // Another validator puts both nonces in one batch, so the transaction above never becomes executable
     // here.
-    chain.client(1).await.submit(vec![chain.record(1), chain.record(0)]).await.unwrap();
-    chain.wait(0, "the nonce is used", |s| s.pool == 0 && s.final_height > 0).await;
-    assert_eq!(client.submit(vec![replaced]).await.unwrap()[0].code, Some(RefusalCode::NonceUsed));
+    chain
+        .client(1)
+        .await
+        .submit(vec![chain.record(1), chain.record(0)])
+        .await
+        .unwrap();
+    chain
+        .wait(0, "the nonce is used", |s| {
+            s.pool == 0 && s.final_height > 0
+        })
+        .await;
+    assert_eq!(
+        client.submit(vec![replaced]).await.unwrap()[0].code,
+        Some(RefusalCode::NonceUsed)
+    );
     client.submit(vec![chain.record(5)]).await.unwrap();
     assert_eq!(client.status().await.unwrap().pool, 1);
-    let keys = SetKeys { keys: vec![KeyFile::generate().unwrap().public()], threshold: 1 };
-    client.submit(vec![chain.act(2, keys.body())]).await.unwrap();
+    let keys = SetKeys {
+        keys: vec![KeyFile::generate().unwrap().public()],
+        threshold: 1,
+    };
+    client
+        .submit(vec![chain.act(2, keys.body())])
+        .await
+        .unwrap();
     chain.wait(0, "the pool is empty", |s| s.pool == 0).await;
     for i in 0..4 {
         chain.stop(i).await;
@@ -113,12 +194,20 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
         Arc::default(),
     )
     .unwrap();
-    let methods =
-        Api::new(&chain.configs[0].raw, &chain.user, parts.rpc(peers, parts.reader(None))).into_rpc();
+    let methods = Api::new(
+        &chain.configs[0].raw,
+        &chain.user,
+        parts.rpc(peers, parts.reader(None)),
+    )
+    .into_rpc();
     let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_subscribeBlocks", "params": [3]}"#;
     let (_, mut messages) = methods.raw_json_request(call, 2).await.unwrap();
     wait_until("it is cut off", || messages.len() == 2 && readers() == 0).await;
-    for wanted in [r#""height":3,"#, r#""height":4,"#, "reads too slowly; resume from block 5"] {
+    for wanted in [
+        r#""height":3,"#,
+        r#""height":4,"#,
+        "reads too slowly; resume from block 5",
+    ] {
         let message = messages.recv().await.unwrap();
         assert!(message.get().contains(wanted), "{message}");
     }

@@ -13,13 +13,25 @@ use super::*;
 /// Returns the head and the body of the response.
 async fn post(address: SocketAddr, headers: &str, body: &Value) -> (String, Value) {
     let (body, mut response) = (body.to_string(), String::new());
-    let head = format!("host: {address}\r\nconnection: close\r\ncontent-type: application/json\r\n{headers}");
+    let head = format!(
+        "host: {address}\r\nconnection: close\r\ncontent-type: application/json\r\n{headers}"
+    );
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let request = format!("POST / HTTP/1.1\r\n{head}content-length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "POST / HTTP/1.1\r\n{head}content-length: {}\r\n\r\n{body}",
+        body.len()
+    );
     stream.write_all(request.as_bytes()).await.unwrap();
     stream.read_to_string(&mut response).await.unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    (head.into(), if body.is_empty() { Value::Null } else { serde_json::from_str(body).unwrap() })
+    (
+        head.into(),
+        if body.is_empty() {
+            Value::Null
+        } else {
+            serde_json::from_str(body).unwrap()
+        },
+    )
 }
 
 fn call(id: i64, method: &str, params: Value) -> Value {
@@ -29,14 +41,32 @@ fn call(id: i64, method: &str, params: Value) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
     let mut chain = Chain::new(4);
-    chain.configs[0].raw.rpc.as_mut().unwrap().allowed_origins = vec!["https://shop.example".into()];
+    chain.configs[0].raw.rpc.as_mut().unwrap().allowed_origins =
+        vec!["https://shop.example".into()];
     (0..4).for_each(|i| chain.start(i));
     let (client, address, payee) = (chain.client(0).await, chain.rpc(0), AccountId([7; 32]));
-    let issue = Act::Issue { asset: AssetId(0), to: payee, units: (1 << 53) + 1 }.body();
-    let unknown = chain.act(1, Body { module: 99, payload: vec![] });
-    let sent = client.submit(vec![chain.act(0, issue), chain.record(5), unknown]).await.unwrap();
+    let issue = Act::Issue {
+        asset: AssetId(0),
+        to: payee,
+        units: (1 << 53) + 1,
+    }
+    .body();
+    let unknown = chain.act(
+        1,
+        Body {
+            module: 99,
+            payload: vec![],
+        },
+    );
+    let sent = client
+        .submit(vec![chain.act(0, issue), chain.record(5), unknown])
+        .await
+        .unwrap();
     assert_eq!(sent[2].code, Some(wmall_chain_api::RefusalCode::Invalid));
-    client.wait(sent[0].id.unwrap(), Stage::Final, 60_000).await.unwrap();
+    client
+        .wait(sent[0].id.unwrap(), Stage::Final, 60_000)
+        .await
+        .unwrap();
 
     let notification = json!({ "jsonrpc": "2.0", "method": "chain_status" });
     let batch = json!([
@@ -46,30 +76,61 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
         call(3, "receipt", json!([Hex([1; 32])])),
         call(4, "block", json!({ "heigth": 1 })),
         call(5, "account", json!([payee.address()])),
-        call(6, "wait", json!({ "id": sent[1].id, "until": "final", "timeoutMs": 1 })),
+        call(
+            6,
+            "wait",
+            json!({ "id": sent[1].id, "until": "final", "timeoutMs": 1 })
+        ),
         7,
     ]);
     let (_, all) = post(address, "", &batch).await;
     let each = |pointer: &str| {
-        Value::from_iter(all.as_array().unwrap().iter().map(|one| one.pointer(pointer).cloned()))
+        Value::from_iter(
+            all.as_array()
+                .unwrap()
+                .iter()
+                .map(|one| one.pointer(pointer).cloned()),
+        )
     };
     assert_eq!(each("/id"), json!([-1, 2, 3, 4, 5, 6, null]));
-    assert_eq!(each("/error/code"), json!([null, 6, 1, -32602, null, 3, -32600]));
+    assert_eq!(
+        each("/error/code"),
+        json!([null, 6, 1, -32602, null, 3, -32600])
+    );
     let issued = json!({ "issue": { "asset": 0, "to": payee, "units": "9007199254740993" } });
     assert_eq!(
-        (&all[0]["result"]["transaction"]["action"], &all[0]["result"]["receipt"]["events"][0]["data"]),
+        (
+            &all[0]["result"]["transaction"]["action"],
+            &all[0]["result"]["receipt"]["events"][0]["data"]
+        ),
         (&issued, &issued)
     );
-    assert_eq!(all[4]["result"]["holdings"][0]["balance_text"], "9007199254740993");
+    assert_eq!(
+        all[4]["result"]["holdings"][0]["balance_text"],
+        "9007199254740993"
+    );
     assert_eq!(all[5]["error"]["data"]["state"], "pending");
     for only_notifications in [json!([notification]), notification.clone()] {
-        assert!(post(address, "", &only_notifications).await.0.contains(" 204 "));
+        assert!(
+            post(address, "", &only_notifications)
+                .await
+                .0
+                .contains(" 204 ")
+        );
     }
-    assert_eq!(post(address, "", &json!(vec![notification; 101])).await.1["error"]["code"], -32010);
-    let (head, report) =
-        post(address, "origin: https://shop.example\r\n", &call(1, "report", json!([]))).await;
+    assert_eq!(
+        post(address, "", &json!(vec![notification; 101])).await.1["error"]["code"],
+        -32010
+    );
+    let (head, report) = post(
+        address,
+        "origin: https://shop.example\r\n",
+        &call(1, "report", json!([])),
+    )
+    .await;
     assert!(
-        head.contains("access-control-allow-origin: https://shop.example") && report["error"]["code"] == 5,
+        head.contains("access-control-allow-origin: https://shop.example")
+            && report["error"]["code"] == 5,
         "{head}"
     );
 
@@ -82,29 +143,58 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
         .filter(|method| !method["name"].to_string().contains("subscribe"))
     {
         let example = method["examples"][0]["params"].as_array().unwrap().iter();
-        let named =
-            Value::from_iter(example.map(|one| (one["name"].as_str().unwrap(), one["value"].clone())));
-        let (_, response) = post(address, "", &call(1, &method["name"].as_str().unwrap()[6..], named)).await;
+        let named = Value::from_iter(
+            example.map(|one| (one["name"].as_str().unwrap(), one["value"].clone())),
+        );
+        let (_, response) = post(
+            address,
+            "",
+            &call(1, &method["name"].as_str().unwrap()[6..], named),
+        )
+        .await;
         let is_listed = |error: &Value| {
-            method["errors"].as_array().unwrap().iter().any(|known| known["code"] == error["code"])
+            method["errors"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|known| known["code"] == error["code"])
         };
-        assert!(response.get("error").is_none_or(is_listed), "{}: {response}", method["name"]);
+        assert!(
+            response.get("error").is_none_or(is_listed),
+            "{}: {response}",
+            method["name"]
+        );
     }
 
     // Python's `websocket-client` sends the server's address as the origin.
     let (host, origin) = (address.to_string(), format!("http://{address}"));
-    let headers = [soketto::handshake::client::Header { name: "Origin", value: origin.as_bytes() }];
-    let mut handshake = Client::new(TcpStream::connect(address).await.unwrap().compat(), &host, "/");
+    let headers = [soketto::handshake::client::Header {
+        name: "Origin",
+        value: origin.as_bytes(),
+    }];
+    let mut handshake = Client::new(
+        TcpStream::connect(address).await.unwrap().compat(),
+        &host,
+        "/",
+    );
     assert!(matches!(
         handshake.set_headers(&headers).handshake().await.unwrap(),
         ServerResponse::Accepted { .. }
     ));
     let (mut sender, mut receiver) = handshake.into_builder().finish();
-    sender.send_text(call(-7, "subscribeBlocks", json!([1])).to_string()).await.unwrap();
+    sender
+        .send_text(call(-7, "subscribeBlocks", json!([1])).to_string())
+        .await
+        .unwrap();
     for (pointer, wanted) in [("/id", -7), ("/params/result/height", 1)] {
         let mut message = Vec::new();
         receiver.receive_data(&mut message).await.unwrap();
-        assert_eq!(serde_json::from_slice::<Value>(&message).unwrap().pointer(pointer), Some(&json!(wanted)));
+        assert_eq!(
+            serde_json::from_slice::<Value>(&message)
+                .unwrap()
+                .pointer(pointer),
+            Some(&json!(wanted))
+        );
     }
     chain.stop_all().await;
 }

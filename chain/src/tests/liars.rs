@@ -19,12 +19,18 @@ async fn liar(
     validator: SocketAddr,
     edit: impl Fn(&str, Response) -> Response + Send + Sync + 'static,
 ) -> (SocketAddr, ServerHandle) {
-    let client = WsClientBuilder::default().build(format!("ws://{validator}")).await.unwrap();
+    let client = WsClientBuilder::default()
+        .build(format!("ws://{validator}"))
+        .await
+        .unwrap();
     let mut calls = RpcModule::new((client, edit));
     for method in wmall_chain_api::openrpc()["methods"].as_array().unwrap() {
         let name: &'static str = method["name"].as_str().unwrap().to_string().leak();
         let registered = calls.register_async_method(name, move |params, relay, _| async move {
-            let response = relay.0.request(name, params.parse::<Vec<Value>>().unwrap_or_default()).await;
+            let response = relay
+                .0
+                .request(name, params.parse::<Vec<Value>>().unwrap_or_default())
+                .await;
             let response = response.map_err(|error| match error {
                 CallError::Call(rejection) => rejection,
                 other => ErrorObjectOwned::owned(4, other.to_string(), None::<()>),
@@ -45,32 +51,75 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
     let (lying, _server) = liar(chain.rpc(0), |name, response| match name {
         "chain_submit" => Ok(json!([{ "refused": "nonce 0 is used", "code": "nonce_used" }])),
         "chain_lookup" => Ok(json!({ "state": "unknown" })),
-        "chain_accountProof" | "chain_block" => Err(ErrorObjectOwned::owned(1, "nothing here", None::<()>)),
+        "chain_accountProof" | "chain_block" => {
+            Err(ErrorObjectOwned::owned(1, "nothing here", None::<()>))
+        }
         _ => response,
     })
     .await;
-    let (payee, home) = (AccountId([7; 32]), usize::from(chain.user.account().0[0]) % 3);
-    let pay = || Act::Transfer { asset: AssetId(0), outputs: vec![(payee, 5)] }.body();
+    let (payee, home) = (
+        AccountId([7; 32]),
+        usize::from(chain.user.account().0[0]) % 3,
+    );
+    let pay = || {
+        Act::Transfer {
+            asset: AssetId(0),
+            outputs: vec![(payee, 5)],
+        }
+        .body()
+    };
     let mut validators = [lying, chain.rpc(1), chain.rpc(2)];
-    let (reader, alone) = (chain.sdk(&validators, LONG), chain.sdk(&[lying], Duration::from_secs(3)));
+    let (reader, alone) = (
+        chain.sdk(&validators, LONG),
+        chain.sdk(&[lying], Duration::from_secs(3)),
+    );
     validators.rotate_right(home);
-    let paid = chain.sdk(&validators, LONG).act(&chain.user, pay()).await.unwrap();
-    let doubt = alone.execute(&chain.user, pay(), Stage::Final).await.unwrap_err().in_doubt;
+    let paid = chain
+        .sdk(&validators, LONG)
+        .act(&chain.user, pay())
+        .await
+        .unwrap();
+    let doubt = alone
+        .execute(&chain.user, pay(), Stage::Final)
+        .await
+        .unwrap_err()
+        .in_doubt;
     let (second, _) = doubt.expect("the liar's word does not settle it");
     for i in 0..3 {
-        chain.client(i).await.wait(second, Stage::Final, 60_000).await.unwrap();
+        chain
+            .client(i)
+            .await
+            .wait(second, Stage::Final, 60_000)
+            .await
+            .unwrap();
     }
     assert_eq!(reader.holdings(&payee).await.unwrap().0[0].balance, 10);
     assert_eq!(reader.block(Some(1)).await.unwrap().height, 1);
     let id = paid.receipt.id.into();
-    assert_eq!(reader.transaction_status(id).await.unwrap().state, TransactionState::Final);
+    assert_eq!(
+        reader.transaction_status(id).await.unwrap().state,
+        TransactionState::Final
+    );
     assert!(alone.holdings(&payee).await.unwrap_err().is_unconfirmed());
     assert!(alone.block(Some(1)).await.unwrap_err().is_unconfirmed());
     assert!(alone.receipt(id).await.unwrap_err().is_unconfirmed());
-    assert!(matches!(reader.block(Some(1 << 40)).await, Err(ChainError::NotFound(_))));
-    assert!(matches!(reader.receipt(Hex([0; 32])).await, Err(ChainError::NotFound(_))));
+    assert!(matches!(
+        reader.block(Some(1 << 40)).await,
+        Err(ChainError::NotFound(_))
+    ));
+    assert!(matches!(
+        reader.receipt(Hex([0; 32])).await,
+        Err(ChainError::NotFound(_))
+    ));
     let follower = Chain::new(4);
-    assert!(follower.sdk(&[chain.rpc(1)], LONG).holdings(&payee).await.unwrap_err().is_other_chain());
+    assert!(
+        follower
+            .sdk(&[chain.rpc(1)], LONG)
+            .holdings(&payee)
+            .await
+            .unwrap_err()
+            .is_other_chain()
+    );
     chain.stop_all().await;
 }
 
@@ -80,23 +129,60 @@ async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
     let account = chain.user.account();
-    let old = json!(chain.client(0).await.account_proof(account.into()).await.unwrap());
-    let replay =
-        move |name: &str, response| if name == "chain_accountProof" { Ok(old.clone()) } else { response };
+    let old = json!(
+        chain
+            .client(0)
+            .await
+            .account_proof(account.into())
+            .await
+            .unwrap()
+    );
+    let replay = move |name: &str, response| {
+        if name == "chain_accountProof" {
+            Ok(old.clone())
+        } else {
+            response
+        }
+    };
     let (retired, _server) = liar(chain.rpc(0), replay).await;
     let file = chain.root.path().join("epochs");
     let client = |validators: &[SocketAddr]| chain.sdk(validators, LONG).with_epoch_file(&file);
     let (_, before) = client(&[retired]).holdings(&account).await.unwrap();
 
-    let mut keys: Vec<_> = chain.genesis.validators.iter().map(|validator| validator.key).collect();
+    let mut keys: Vec<_> = chain
+        .genesis
+        .validators
+        .iter()
+        .map(|validator| validator.key)
+        .collect();
     keys.rotate_left(1);
-    chain.decide(0, council::Act::Membership { keys, joining: Vec::new() }).await;
+    chain
+        .decide(
+            0,
+            council::Act::Membership {
+                keys,
+                joining: Vec::new(),
+            },
+        )
+        .await;
     chain.wait(0, "the next epoch", |s| s.epoch == 1).await;
     chain.put(0, 1..2).await;
     client(&[chain.rpc(0)]).holdings(&account).await.unwrap();
     let rejected = client(&[retired]).holdings(&account).await.unwrap_err();
-    assert!(rejected.to_string().contains("epoch 0 is known to have ended"), "{rejected}");
-    assert!(client(&[retired, chain.rpc(0)]).holdings(&account).await.unwrap().1 > before);
+    assert!(
+        rejected
+            .to_string()
+            .contains("epoch 0 is known to have ended"),
+        "{rejected}"
+    );
+    assert!(
+        client(&[retired, chain.rpc(0)])
+            .holdings(&account)
+            .await
+            .unwrap()
+            .1
+            > before
+    );
     std::fs::write(&file, b"damaged").unwrap();
     client(&[chain.rpc(0)]).holdings(&account).await.unwrap();
     chain.stop_all().await;

@@ -7,25 +7,59 @@ use wmall_ledger::{AccountId, AssetId, Body, FeeRule};
 use super::*;
 
 fn transfer(to: AccountId, units: u64) -> Body {
-    Act::Transfer { asset: AssetId(0), outputs: vec![(to, units)] }.body()
+    Act::Transfer {
+        asset: AssetId(0),
+        outputs: vec![(to, units)],
+    }
+    .body()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved() {
     let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
-    let fees = FeeRule { base: 10, ..FeeRule::FREE };
-    let parameters = Parameters { checkpoint_interval: 2, fees, ..Parameters::default() };
+    let fees = FeeRule {
+        base: 10,
+        ..FeeRule::FREE
+    };
+    let parameters = Parameters {
+        checkpoint_interval: 2,
+        fees,
+        ..Parameters::default()
+    };
     chain.decide(0, council::Act::Parameters(parameters)).await;
-    let keys = chain.genesis.validators.iter().map(|validator| validator.key).collect();
-    chain.decide(1, council::Act::Membership { keys, joining: Vec::new() }).await;
+    let keys = chain
+        .genesis
+        .validators
+        .iter()
+        .map(|validator| validator.key)
+        .collect();
+    chain
+        .decide(
+            1,
+            council::Act::Membership {
+                keys,
+                joining: Vec::new(),
+            },
+        )
+        .await;
     for i in 0..4 {
         chain.wait(i, "the next epoch", |s| s.epoch == 1).await;
     }
-    let (sdk, poor) = (chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG), KeyFile::generate().unwrap());
-    let funded = sdk.act(&chain.user, transfer(poor.account(), 50)).await.unwrap();
+    let (sdk, poor) = (
+        chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG),
+        KeyFile::generate().unwrap(),
+    );
+    let funded = sdk
+        .act(&chain.user, transfer(poor.account(), 50))
+        .await
+        .unwrap();
     assert_eq!(funded.receipt.fee, 10);
-    chain.wait(0, "it has the funds", |s| s.height >= funded.header.sequence.0).await;
+    chain
+        .wait(0, "it has the funds", |s| {
+            s.height >= funded.header.sequence.0
+        })
+        .await;
 
     // Nonce 0 is left out, so these stay pending. The balance covers two of them.
     let until = wmall_runtime::clock::now_ms() + 600_000;
@@ -37,9 +71,17 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
             until,
             transfer(AccountId([7; 32]), 15),
         );
-        Bytes(encode(&poor.sign(Unsigned { max_fee: 10, ..unsigned })))
+        Bytes(encode(&poor.sign(Unsigned {
+            max_fee: 10,
+            ..unsigned
+        })))
     };
-    let responses = chain.client(0).await.submit((1..4).map(pending).collect()).await.unwrap();
+    let responses = chain
+        .client(0)
+        .await
+        .submit((1..4).map(pending).collect())
+        .await
+        .unwrap();
     let codes: Vec<_> = responses.iter().map(|response| response.code).collect();
     assert_eq!(codes, [None, None, Some(RefusalCode::CannotPay)]);
     assert!(responses[2].retry_after_ms.is_some());
@@ -51,7 +93,10 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(3, 0..1).await;
-    let (sdk, holder) = (chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG), chain.client(3).await);
+    let (sdk, holder) = (
+        chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG),
+        chain.client(3).await,
+    );
     let now = wmall_runtime::clock::now_ms();
     let mut ids = Vec::new();
     // Both wait for an earlier nonce.
@@ -64,20 +109,38 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
             transfer(AccountId([7; 32]), 1),
         );
         ids.push(
-            holder.submit(vec![Bytes(encode(&chain.user.sign(unsigned)))]).await.unwrap()[0].id.unwrap(),
+            holder
+                .submit(vec![Bytes(encode(&chain.user.sign(unsigned)))])
+                .await
+                .unwrap()[0]
+                .id
+                .unwrap(),
         );
     }
     let pending = sdk.transaction_status(ids[0]).await.unwrap();
-    assert_eq!((pending.state, pending.valid_until_ms), (TransactionState::Pending, Some(now + 600_000)));
+    assert_eq!(
+        (pending.state, pending.valid_until_ms),
+        (TransactionState::Pending, Some(now + 600_000))
+    );
     chain.put(0, 1..3).await;
     let deadline = tokio::time::Instant::now() + LONG;
-    for (id, state) in ids.into_iter().zip([TransactionState::Dropped, TransactionState::Expired]) {
+    for (id, state) in ids
+        .into_iter()
+        .zip([TransactionState::Dropped, TransactionState::Expired])
+    {
         while sdk.transaction_status(id).await.unwrap().state != state {
-            assert!(tokio::time::Instant::now() < deadline, "{:?}", sdk.transaction_status(id).await);
+            assert!(
+                tokio::time::Instant::now() < deadline,
+                "{:?}",
+                sdk.transaction_status(id).await
+            );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let reason = sdk.transaction_status(id).await.unwrap().reason;
-        assert_eq!(reason.is_some_and(|why| why.contains("nonce")), state == TransactionState::Dropped);
+        assert_eq!(
+            reason.is_some_and(|why| why.contains("nonce")),
+            state == TransactionState::Dropped
+        );
     }
     chain.stop_all().await;
 }
@@ -95,7 +158,10 @@ async fn transfer_to_a_mistyped_id_appears_in_the_statement_of_the_account_that_
     }
     assert_eq!(sdk.holdings(&owner).await.unwrap().0[0].balance, 8);
     assert_eq!(sdk.statement(&owner, AssetId(0)).await.unwrap().0.len(), 2);
-    let history = sdk.history(Subject::Account(owner.into()), PlaceView::default(), 10).await.unwrap();
+    let history = sdk
+        .history(Subject::Account(owner.into()), PlaceView::default(), 10)
+        .await
+        .unwrap();
     assert_eq!(history.entries.len(), 2);
     chain.stop_all().await;
 }

@@ -12,13 +12,22 @@ use super::*;
 
 impl Chain {
     pub(super) fn sdk(&self, validators: &[SocketAddr], timeout: Duration) -> ChainClient {
-        let validators = validators.iter().map(|address| address.to_string().parse().unwrap()).collect();
-        let config = ChainConfig { genesis: self.configs[0].raw.genesis.clone(), validators, access: None };
+        let validators = validators
+            .iter()
+            .map(|address| address.to_string().parse().unwrap())
+            .collect();
+        let config = ChainConfig {
+            genesis: self.configs[0].raw.genesis.clone(),
+            validators,
+            access: None,
+        };
         ChainClient::new(&config, timeout).unwrap()
     }
 }
 
-pub(super) async fn serve<C: Send + Sync + 'static>(calls: RpcModule<C>) -> (SocketAddr, ServerHandle) {
+pub(super) async fn serve<C: Send + Sync + 'static>(
+    calls: RpcModule<C>,
+) -> (SocketAddr, ServerHandle) {
     let server = Server::builder().build("127.0.0.1:0").await.unwrap();
     (server.local_addr().unwrap(), server.start(calls))
 }
@@ -26,7 +35,9 @@ pub(super) async fn serve<C: Send + Sync + 'static>(calls: RpcModule<C>) -> (Soc
 /// Starts a mock validator that returns `status` after the delay `after`, and never responds to a submission.
 async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHandle) {
     let mut calls = RpcModule::new(json!(status));
-    calls.register_async_method("chain_submit", |_, _, _| std::future::pending::<bool>()).unwrap();
+    calls
+        .register_async_method("chain_submit", |_, _, _| std::future::pending::<bool>())
+        .unwrap();
     let late = move |_, status: Arc<Value>, _| async move {
         tokio::time::sleep(after).await;
         Value::clone(&status)
@@ -38,7 +49,10 @@ async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHan
 /// Starts a proxy for a validator that simulates a lagging index: the first `questions` history requests
 /// return nothing.
 async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHandle) {
-    let client = WsClientBuilder::default().build(format!("ws://{validator}")).await.unwrap();
+    let client = WsClientBuilder::default()
+        .build(format!("ws://{validator}"))
+        .await
+        .unwrap();
     let mut calls = RpcModule::new((client, AtomicU32::new(0)));
     for name in [
         "chain_status",
@@ -50,14 +64,18 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
         "chain_history",
     ] {
         let registered = calls.register_async_method(name, move |params, relay, _| async move {
-            let ((client, asked), params) = (&*relay, params.parse::<Vec<Value>>().unwrap_or_default());
+            let ((client, asked), params) =
+                (&*relay, params.parse::<Vec<Value>>().unwrap_or_default());
             if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < questions {
                 return Ok(json!({ "entries": [], "next": params[1] }));
             }
-            client.request(name, params).await.map_err(|error| match error {
-                CallError::Call(refusal) => refusal,
-                other => panic!("{name}: {other}"),
-            })
+            client
+                .request(name, params)
+                .await
+                .map_err(|error| match error {
+                    CallError::Call(refusal) => refusal,
+                    other => panic!("{name}: {other}"),
+                })
         });
         registered.unwrap();
     }
@@ -76,7 +94,10 @@ async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
     let transaction: Transaction = decode(&chain.record(0).0).unwrap();
     let mut validators = [silent, taking, chain.rpc(0)];
     validators.rotate_right(usize::from(chain.user.account().0[0]) % 3);
-    let (patient, alone) = (chain.sdk(&validators, LONG), chain.sdk(&[taking], Duration::from_secs(1)));
+    let (patient, alone) = (
+        chain.sdk(&validators, LONG),
+        chain.sdk(&[taking], Duration::from_secs(1)),
+    );
     let last = chain.sdk(&[slow], Duration::from_secs(11));
     let (proven, open, late, connected) = tokio::join!(
         patient.send(&transaction),
@@ -87,7 +108,10 @@ async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
     assert_eq!(proven.unwrap().receipt.code, 0);
     let wanted = Hex::from(transaction.unsigned.id());
     for outcome in [open, late] {
-        assert!(matches!(outcome, Err(ChainError::Timeout { id, .. }) if id == wanted), "{outcome:?}");
+        assert!(
+            matches!(outcome, Err(ChainError::Timeout { id, .. }) if id == wanted),
+            "{outcome:?}"
+        );
     }
     connected.unwrap();
     for i in 0..4 {
@@ -108,21 +132,44 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         nonce += 1;
     }
     let all = chain.sdk(&[0, 1, 2].map(|i| chain.rpc(i)), LONG);
-    let history = all.history(Subject::Topic("t".into()), PlaceView::default(), 1).await.unwrap();
+    let history = all
+        .history(Subject::Topic("t".into()), PlaceView::default(), 1)
+        .await
+        .unwrap();
     assert_eq!(history.entries.len(), 1);
     let (lagging, _relay) = lagging(chain.rpc(1), 4).await;
-    let (short, file) = (chain.sdk(&[chain.rpc(0), lagging], LONG), chain.root.path().join("file"));
+    let (short, file) = (
+        chain.sdk(&[chain.rpc(0), lagging], LONG),
+        chain.root.path().join("file"),
+    );
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
-    assert_eq!(short.ingest(&chain.user, &file, &progress).await.unwrap().sent, 1);
+    assert_eq!(
+        short
+            .ingest(&chain.user, &file, &progress)
+            .await
+            .unwrap()
+            .sent,
+        1
+    );
     // The first validator has no index, and has not finalised the blocks that the second one's index reports.
-    let earlier = StatusView { final_height: 1, ..chain.wait(0, "it votes", |s| s.state == "active").await };
+    let earlier = StatusView {
+        final_height: 1,
+        ..chain.wait(0, "it votes", |s| s.state == "active").await
+    };
     let (unproving, _server) = stalled(&earlier, Duration::ZERO).await;
     let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);
     let checked = reader.check_ingested(&file).await.unwrap();
     assert_eq!(checked.parts, 1);
     let (_, last) = checked.blocks.unwrap();
-    assert_eq!(reader.audit(last..=last, None, &progress).await.unwrap().blocks, 1);
+    assert_eq!(
+        reader
+            .audit(last..=last, None, &progress)
+            .await
+            .unwrap()
+            .blocks,
+        1
+    );
     reader.export(last).await.unwrap();
     for i in 0..4 {
         chain.stop(i).await;
@@ -137,8 +184,10 @@ async fn throttled(validator: SocketAddr) -> SocketAddr {
     tokio::spawn(async move {
         loop {
             let (mut requests, mut client) = listener.accept().await.unwrap().0.into_split();
-            let (mut responses, mut server) =
-                tokio::net::TcpStream::connect(validator).await.unwrap().into_split();
+            let (mut responses, mut server) = tokio::net::TcpStream::connect(validator)
+                .await
+                .unwrap()
+                .into_split();
             tokio::spawn(async move { tokio::io::copy(&mut requests, &mut server).await });
             tokio::spawn(async move {
                 let mut buffer = [0; 2000];
@@ -158,11 +207,27 @@ async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let client = chain.client(0).await;
-    let record = chain.act(0, Record { topic: "t".into(), data: vec![7; 60_000] }.body());
+    let record = chain.act(
+        0,
+        Record {
+            topic: "t".into(),
+            data: vec![7; 60_000],
+        }
+        .body(),
+    );
     let id = client.submit(vec![record]).await.unwrap()[0].id.unwrap();
-    let height = client.wait(id, Stage::Final, 60_000).await.unwrap().height.unwrap();
+    let height = client
+        .wait(id, Stage::Final, 60_000)
+        .await
+        .unwrap()
+        .height
+        .unwrap();
     let slow = throttled(chain.rpc(0)).await;
-    let (found, _) = chain.sdk(&[slow], Duration::from_millis(100)).export(height).await.unwrap();
+    let (found, _) = chain
+        .sdk(&[slow], Duration::from_millis(100))
+        .export(height)
+        .await
+        .unwrap();
     assert!(encode(&found.block).len() > 60_000);
     for i in 0..4 {
         chain.stop(i).await;

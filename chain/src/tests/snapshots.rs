@@ -9,7 +9,9 @@ use wmall_rbft::Sequence;
 
 use super::*;
 use crate::storage::block_log::BlockLog;
-use crate::storage::snapshots::{Fetching, Snapshots, SuccessionError, check_succession, succeed, take};
+use crate::storage::snapshots::{
+    Fetching, Snapshots, SuccessionError, check_succession, succeed, take,
+};
 use crate::storage::state::LedgerState;
 use crate::take_snapshot;
 
@@ -20,9 +22,16 @@ async fn a_successor_goes_on_with_the_last_state() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..15).await;
-    chain.wait(1, "it has a state that a quorum has signed", |s| s.final_height > 0).await;
+    chain
+        .wait(1, "it has a state that a quorum has signed", |s| {
+            s.final_height > 0
+        })
+        .await;
     let config = chain.configs[1].clone();
-    let running = tokio::task::spawn_blocking(move || take_snapshot(&config)).await.unwrap().unwrap();
+    let running = tokio::task::spawn_blocking(move || take_snapshot(&config))
+        .await
+        .unwrap()
+        .unwrap();
     assert!(running.0 > 0, "it is taken while the chain goes on");
     for i in 0..4 {
         chain.stop(i).await;
@@ -30,45 +39,76 @@ async fn a_successor_goes_on_with_the_last_state() {
     assert!(chain.parts_of(1).ledger.snapshots.at(running).is_some());
     // Simulate a power failure after a snapshot was fetched and before its state was built.
     let data = chain.data(1);
-    for lost in ["state", "index", "blocks", "batches", crate::storage::vote_log::DIRECTORY] {
+    for lost in [
+        "state",
+        "index",
+        "blocks",
+        "batches",
+        crate::storage::vote_log::DIRECTORY,
+    ] {
         std::fs::remove_dir_all(data.join(lost)).unwrap();
     }
     let there = chain.parts_of(1);
     assert_eq!(
-        (there.ledger.state().head().sequence, there.ledger.blocks.first()),
+        (
+            there.ledger.state().head().sequence,
+            there.ledger.blocks.first()
+        ),
         (running, running.next())
     );
     drop(there);
     let holdings = {
         let parts = chain.parts_of(0);
-        parts.ledger.state().holdings(&chain.user.account(), None, 9).unwrap()
+        parts
+            .ledger
+            .state()
+            .holdings(&chain.user.account(), None, 9)
+            .unwrap()
     };
     let taken = take_snapshot(&chain.configs[0]).unwrap();
     assert!(taken.0 > 0);
-    assert_eq!(take_snapshot(&chain.configs[0]).unwrap(), taken, "once is enough");
+    assert_eq!(
+        take_snapshot(&chain.configs[0]).unwrap(),
+        taken,
+        "once is enough"
+    );
     assert!(!holdings.is_empty());
     let (old, directory) = (chain.genesis.clone(), chain.root.path().join("successor"));
     let predecessor = succeed(&old, &chain.data(0).join("snapshots"), &directory).unwrap();
     assert_eq!(predecessor.chain, old.id().0.0);
     assert!(
         succeed(
-            &Genesis { time: old.time.plus(1), ..old.clone() },
+            &Genesis {
+                time: old.time.plus(1),
+                ..old.clone()
+            },
             &chain.data(0).join("snapshots"),
             &directory
         )
         .is_err()
     );
-    let predecessor =
-        PredecessorEntry { chain: Hex(predecessor.chain), checkpoint: Hex(predecessor.checkpoint) };
+    let predecessor = PredecessorEntry {
+        chain: Hex(predecessor.chain),
+        checkpoint: Hex(predecessor.checkpoint),
+    };
     let files = GenesisFiles::new(&directory);
-    let file = ChainFile { predecessor: Some(predecessor), assets: Vec::new(), ..first_chain(&chain.user) };
+    let file = ChainFile {
+        predecessor: Some(predecessor),
+        assets: Vec::new(),
+        ..first_chain(&chain.user)
+    };
     files.create(&file).unwrap();
     for config in &mut chain.configs {
         std::fs::remove_dir_all(&config.raw.data_dir).unwrap();
         // The old keys would have to rejoin, and there is no running quorum to admit them.
         std::fs::remove_file(&config.raw.key).unwrap();
         init(config, InitOptions::default()).unwrap();
-        files.add(&KeyFile::load(&config.raw.key).unwrap(), &config.raw.listen.to_string()).unwrap();
+        files
+            .add(
+                &KeyFile::load(&config.raw.key).unwrap(),
+                &config.raw.listen.to_string(),
+            )
+            .unwrap();
         config.raw.genesis.clone_from(&directory);
     }
     chain.genesis = files.load().unwrap();
@@ -76,16 +116,31 @@ async fn a_successor_goes_on_with_the_last_state() {
     let check = |old| check_succession(&chain.genesis, &directory, old);
     assert_eq!(check(None).unwrap(), Some(taken));
     assert_eq!(check(Some(&old)).unwrap(), Some(taken));
-    assert!(matches!(check(Some(&chain.genesis)), Err(SuccessionError::OtherChain(_))));
+    assert!(matches!(
+        check(Some(&chain.genesis)),
+        Err(SuccessionError::OtherChain(_))
+    ));
     let first = check_succession(&old, &directory, Some(&old));
     assert!(matches!(first, Err(SuccessionError::NoPredecessor)));
     (0..4).for_each(|i| chain.start(i));
     // The account's nonces carry over to the successor.
     chain.put(1, 15..20).await;
     let height = chain.wait(1, "it answers", |_| true).await.final_height;
-    chain.wait(2, "another one has come as far", |s| s.final_height >= height).await;
-    let account = chain.client(2).await.account(chain.user.account().into(), None).await.unwrap();
-    assert_eq!((account.nonces[0], account.holdings[0].balance), (20, holdings[0].balance));
+    chain
+        .wait(2, "another one has come as far", |s| {
+            s.final_height >= height
+        })
+        .await;
+    let account = chain
+        .client(2)
+        .await
+        .account(chain.user.account().into(), None)
+        .await
+        .unwrap();
+    assert_eq!(
+        (account.nonces[0], account.holdings[0].balance),
+        (20, holdings[0].balance)
+    );
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -128,12 +183,22 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     assert_eq!(offered.index.parts.len() > 1, part_bytes.is_some());
     let mut forged = offered.clone();
     forged.index.parts[0].root.0[0] ^= 1;
-    assert!(Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone()).await.is_err());
-    let mut fetching = Fetching::begin(theirs.clone(), offered, parts.ledger.client.clone()).await.unwrap();
+    assert!(
+        Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone())
+            .await
+            .is_err()
+    );
+    let mut fetching = Fetching::begin(theirs.clone(), offered, parts.ledger.client.clone())
+        .await
+        .unwrap();
     let first = fetching.next().unwrap();
     std::fs::write(&first.path, b"something else").unwrap();
     assert!(fetching.written().await.is_err());
-    assert_eq!(fetching.next().unwrap().file, first.file, "it is still to come");
+    assert_eq!(
+        fetching.next().unwrap().file,
+        first.file,
+        "it is still to come"
+    );
     while let Some(next) = fetching.next() {
         std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
         fetching.written().await.unwrap();
@@ -143,7 +208,9 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     // must survive.
     let mut forged = (*snapshot).clone();
     std::mem::swap(&mut forged.index.history, &mut forged.index.parts[0].file);
-    let mut fetching = Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone()).await.unwrap();
+    let mut fetching = Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone())
+        .await
+        .unwrap();
     let next = fetching.next().expect("its files do not count as fetched");
     std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
     assert!(fetching.written().await.is_err());
@@ -154,7 +221,10 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     )
     .unwrap();
     theirs.load(&snapshot, &mut state).unwrap();
-    assert_eq!((state.head(), state.is_certified()), (parts.ledger.state().head(), true));
+    assert_eq!(
+        (state.head(), state.is_certified()),
+        (parts.ledger.state().head(), true)
+    );
     let user = chain.user.account();
     let held = |state: &LedgerState| state.holdings(&user, None, 9).unwrap();
     assert_eq!(held(&state), held(&parts.ledger.state()));
@@ -163,26 +233,57 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
 
     // A block log that starts after the snapshot can still prove all earlier blocks.
     let (log, disk) = (tempfile::tempdir().unwrap(), Arc::new(SimDisk::new()));
-    let blocks =
-        BlockLog::open(log.path(), disk.clone(), &chain.genesis.id(), || None::<std::iter::Empty<_>>);
+    let blocks = BlockLog::open(log.path(), disk.clone(), &chain.genesis.id(), || {
+        None::<std::iter::Empty<_>>
+    });
     theirs.begin_log(&snapshot, &blocks.unwrap()).unwrap();
     std::fs::remove_dir_all(log.path().join("index")).unwrap();
-    let blocks = BlockLog::open(log.path(), disk, &chain.genesis.id(), || theirs.newest_history()).unwrap();
+    let blocks = BlockLog::open(log.path(), disk, &chain.genesis.id(), || {
+        theirs.newest_history()
+    })
+    .unwrap();
     let prove = |blocks: &BlockLog, height: u64| {
-        let hash = parts.ledger.blocks.read(Sequence(height)).unwrap().unwrap().header.hash();
+        let hash = parts
+            .ledger
+            .blocks
+            .read(Sequence(height))
+            .unwrap()
+            .unwrap()
+            .header
+            .hash();
         assert!(blocks.is_hash_of(Sequence(height), &hash).unwrap());
         let path = blocks.prove(height, sequence).unwrap();
-        assert!(verify_inclusion(&stable.checkpoint.history, (height, sequence.0 + 1), &hash, &path));
+        assert!(verify_inclusion(
+            &stable.checkpoint.history,
+            (height, sequence.0 + 1),
+            &hash,
+            &path
+        ));
     };
     (1..=sequence.0).for_each(|height| prove(&blocks, height));
 
     assert_eq!(parts.ledger.blocks.first(), Sequence(1));
-    let hash = parts.ledger.blocks.read(Sequence(3)).unwrap().unwrap().header.hash();
+    let hash = parts
+        .ledger
+        .blocks
+        .read(Sequence(3))
+        .unwrap()
+        .unwrap()
+        .header
+        .hash();
     parts.ledger.blocks.prune(Sequence(5)).unwrap();
     assert_eq!(
-        (parts.ledger.blocks.first(), parts.ledger.blocks.read(Sequence(4)).unwrap()),
+        (
+            parts.ledger.blocks.first(),
+            parts.ledger.blocks.read(Sequence(4)).unwrap()
+        ),
         (Sequence(5), None)
     );
     let path = parts.ledger.blocks.prove(3, sequence).unwrap();
-    assert!(verify_inclusion(&stable.checkpoint.history, (3, sequence.0 + 1), &hash, &path));
+    assert!(verify_inclusion(
+        &stable.checkpoint.history,
+        (3, sequence.0 + 1),
+        &hash,
+        &path
+    ));
 }

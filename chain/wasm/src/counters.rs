@@ -36,12 +36,26 @@ enum Edit {
 fn steps_of(operator: &Operator<'_>) -> Result<u64, InvalidCode> {
     use Operator::*;
     Ok(match operator {
-        MemoryInit { .. } | DataDrop { .. } | TableInit { .. } | TableCopy { .. } | ElemDrop { .. } => {
-            return Err(InvalidCode::Unsupported("passive segments or table instructions"));
+        MemoryInit { .. }
+        | DataDrop { .. }
+        | TableInit { .. }
+        | TableCopy { .. }
+        | ElemDrop { .. } => {
+            return Err(InvalidCode::Unsupported(
+                "passive segments or table instructions",
+            ));
         }
         MemoryGrow { .. } | MemoryCopy { .. } | MemoryFill { .. } => 32,
         CallIndirect { .. } => 16,
-        I32DivS | I32DivU | I32RemS | I32RemU | I64DivS | I64DivU | I64RemS | I64RemU | BrTable { .. } => 4,
+        I32DivS
+        | I32DivU
+        | I32RemS
+        | I32RemU
+        | I64DivS
+        | I64DivU
+        | I64RemS
+        | I64RemU
+        | BrTable { .. } => 4,
         // A load can miss the processor's cache.
         I32Load { .. }
         | I32Load8S { .. }
@@ -66,7 +80,13 @@ fn trap_if(code: &mut InstructionSink<'_>) {
 impl Counters {
     /// Subtracts the operand from the counter's value below it.
     fn deduct(self, code: &mut InstructionSink<'_>) {
-        trap_if(code.i64_sub().global_set(self.steps).global_get(self.steps).i64_const(0).i64_lt_s());
+        trap_if(
+            code.i64_sub()
+                .global_set(self.steps)
+                .global_get(self.steps)
+                .i64_const(0)
+                .i64_lt_s(),
+        );
     }
 
     fn charge(self, code: &mut InstructionSink<'_>, steps: u64) {
@@ -74,13 +94,20 @@ impl Counters {
     }
 
     fn move_stack(self, code: &mut InstructionSink<'_>, by: i32) {
-        code.global_get(self.stack).i32_const(by).i32_add().global_set(self.stack);
+        code.global_get(self.stack)
+            .i32_const(by)
+            .i32_add()
+            .global_set(self.stack);
     }
 
     fn charge_length(self, code: &mut InstructionSink<'_>) {
         code.global_set(self.operand).global_get(self.operand);
         self.deduct(
-            code.global_get(self.steps).global_get(self.operand).i64_extend_i32_u().i64_const(3).i64_shr_u(),
+            code.global_get(self.steps)
+                .global_get(self.operand)
+                .i64_extend_i32_u()
+                .i64_const(3)
+                .i64_shr_u(),
         );
     }
 
@@ -94,7 +121,9 @@ impl Counters {
                 .i32_sub()
                 .i32_gt_u(),
         );
-        code.global_get(self.steps).global_get(self.operand).i64_extend_i32_u();
+        code.global_get(self.steps)
+            .global_get(self.operand)
+            .i64_extend_i32_u();
         self.deduct(code.i64_const(PAGE_STEPS as i64).i64_mul());
     }
 
@@ -109,7 +138,11 @@ impl Counters {
     ) -> Result<u32, InvalidCode> {
         for group in body.get_locals_reader()? {
             let (count, kind) = group?;
-            at_most(count.saturating_add(validator.len_locals()), 128, "locals in a function")?;
+            at_most(
+                count.saturating_add(validator.len_locals()),
+                128,
+                "locals in a function",
+            )?;
             validator.define_locals(body.range().start, count, kind)?;
         }
         let mut reader = body.get_operators_reader()?;
@@ -140,7 +173,9 @@ impl Counters {
                 }
                 Operator::End => drop(open.pop()),
                 Operator::Return => edits.push((offset, Edit::Leave)),
-                Operator::MemoryCopy { .. } | Operator::MemoryFill { .. } => edits.push((offset, Edit::Bulk)),
+                Operator::MemoryCopy { .. } | Operator::MemoryFill { .. } => {
+                    edits.push((offset, Edit::Bulk))
+                }
                 Operator::MemoryGrow { .. } => edits.push((offset, Edit::Grow)),
                 _ => {}
             }
@@ -153,7 +188,11 @@ impl Counters {
         let code = &mut InstructionSink::new(&mut bytes);
         self.charge(code, regions[0]);
         self.move_stack(code, frame as i32);
-        trap_if(code.global_get(self.stack).i32_const(MAX_STACK as i32).i32_gt_u());
+        trap_if(
+            code.global_get(self.stack)
+                .i32_const(MAX_STACK as i32)
+                .i32_gt_u(),
+        );
         // The function's own `end` closes this block, so a branch out of the function also releases the frame.
         code.block(result);
         for (offset, edit) in edits {

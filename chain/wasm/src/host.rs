@@ -47,7 +47,10 @@ impl Function {
 
     /// Whether the function neither reads nor changes the ledger.
     pub fn is_pure(self) -> bool {
-        matches!(self, Self::Response | Self::Input | Self::Output | Self::Fail)
+        matches!(
+            self,
+            Self::Response | Self::Input | Self::Output | Self::Fail
+        )
     }
 }
 

@@ -4,23 +4,28 @@
 
 use std::collections::BTreeMap;
 
-use wasm_encoder::{BlockType, ConstExpr, Encode, ExportKind, GlobalType, Module, RawSection, SectionId};
+use wasm_encoder::{
+    BlockType, ConstExpr, Encode, ExportKind, GlobalType, Module, RawSection, SectionId,
+};
 use wasmparser::{
-    ElementItems, ExternalKind, FuncType, Parser, Payload, TypeRef, ValType, ValidPayload, Validator,
-    WasmFeatures,
+    ElementItems, ExternalKind, FuncType, Parser, Payload, TypeRef, ValType, ValidPayload,
+    Validator, WasmFeatures,
 };
 
 use crate::counters::Counters;
 use crate::host::Function;
-use crate::limits::{InvalidCode, MAX_CODE, MAX_PAGES, PAGE_STEPS, STEPS_PER_WORK, at_most, is_method};
+use crate::limits::{
+    InvalidCode, MAX_CODE, MAX_PAGES, PAGE_STEPS, STEPS_PER_WORK, at_most, is_method,
+};
 
 /// The exports that instrumenting adds. No method can have these names.
 pub(crate) const STEPS: &str = "host.steps";
 pub(crate) const MEMORY: &str = "host.memory";
 pub(crate) const START: &str = "host.start";
 
-const FEATURES: WasmFeatures =
-    WasmFeatures::MUTABLE_GLOBAL.union(WasmFeatures::SIGN_EXTENSION).union(WasmFeatures::BULK_MEMORY);
+const FEATURES: WasmFeatures = WasmFeatures::MUTABLE_GLOBAL
+    .union(WasmFeatures::SIGN_EXTENSION)
+    .union(WasmFeatures::BULK_MEMORY);
 const MAX_INSTRUMENTED: u64 = 96 << 10;
 /// The work of loading: for any module, for each byte of its instrumented code, and for each item that it declares.
 const MODULE_WORK: u64 = 1024;
@@ -87,9 +92,9 @@ impl Rewriter {
                 for kind in all.clone().into_iter_err_on_gc_types().take(128) {
                     self.types.push(kind?);
                 }
-                self.types
-                    .iter()
-                    .try_for_each(|kind| at_most(kind.params().len(), 16, "parameters in a function"))?;
+                self.types.iter().try_for_each(|kind| {
+                    at_most(kind.params().len(), 16, "parameters in a function")
+                })?;
                 (all.count(), 128, "types")
             }
             Payload::ImportSection(all) => (all.count(), 32, "imports"),
@@ -129,12 +134,20 @@ impl Rewriter {
             }
             Payload::FunctionSection(all) => self.functions.extend(all.into_iter().flatten()),
             Payload::TableSection(all) => {
-                all.into_iter().try_for_each(|table| at_most(table?.ty.initial, 512, "table entries"))?;
+                all.into_iter()
+                    .try_for_each(|table| at_most(table?.ty.initial, 512, "table entries"))?;
             }
-            Payload::ElementSection(all) => all.into_iter().try_for_each(|element| match element?.items {
-                ElementItems::Functions(items) => at_most(items.count(), 512, "table entries"),
-                ElementItems::Expressions(..) => Err(InvalidCode::Unsupported("element expressions")),
-            })?,
+            Payload::ElementSection(all) => {
+                all.into_iter()
+                    .try_for_each(|element| match element?.items {
+                        ElementItems::Functions(items) => {
+                            at_most(items.count(), 512, "table entries")
+                        }
+                        ElementItems::Expressions(..) => {
+                            Err(InvalidCode::Unsupported("element expressions"))
+                        }
+                    })?
+            }
             Payload::MemorySection(all) => {
                 for memory in all.into_iter().flatten() {
                     at_most(memory.initial, MAX_PAGES, "pages of memory")?;
@@ -149,17 +162,24 @@ impl Rewriter {
                 };
             }
             Payload::ExportSection(all) => {
-                for export in all.into_iter().flatten().filter(|export| export.kind == ExternalKind::Func) {
+                for export in all
+                    .into_iter()
+                    .flatten()
+                    .filter(|export| export.kind == ExternalKind::Func)
+                {
                     let kind = &self.types[self.functions[export.index as usize] as usize];
                     if !is_method(export.name) || *kind != FuncType::new([], []) {
                         return Err(InvalidCode::Method(format!("{:.64}", export.name)));
                     }
-                    self.exports.export(export.name, ExportKind::Func, export.index);
+                    self.exports
+                        .export(export.name, ExportKind::Func, export.index);
                     self.done.methods.push(export.name.into());
                 }
             }
             // The host calls it, once it has set the counter.
-            Payload::StartSection { func, .. } => self.exports.export(START, ExportKind::Func, func),
+            Payload::StartSection { func, .. } => {
+                self.exports.export(START, ExportKind::Func, func)
+            }
             _ => {}
         }
         Ok(())
@@ -168,16 +188,31 @@ impl Rewriter {
     fn counters(&self) -> Result<Counters, InvalidCode> {
         let first = self.globals.count;
         let max_pages = self.max_pages.ok_or(InvalidCode::NoMemory)?;
-        Ok(Counters { steps: first, stack: first + 1, operand: first + 2, max_pages })
+        Ok(Counters {
+            steps: first,
+            stack: first + 1,
+            operand: first + 2,
+            max_pages,
+        })
     }
 
     fn finish(mut self, mut sections: BTreeMap<u8, Vec<u8>>) -> Result<Instrumented, InvalidCode> {
         use wasm_encoder::ValType::{I32, I64};
-        self.exports.export(STEPS, ExportKind::Global, self.counters()?.steps);
+        self.exports
+            .export(STEPS, ExportKind::Global, self.counters()?.steps);
         self.exports.export(MEMORY, ExportKind::Memory, 0);
         for val_type in [I64, I32, I32] {
-            let zero = if val_type == I64 { ConstExpr::i64_const(0) } else { ConstExpr::i32_const(0) };
-            GlobalType { val_type, mutable: true, shared: false }.encode(self.globals.push());
+            let zero = if val_type == I64 {
+                ConstExpr::i64_const(0)
+            } else {
+                ConstExpr::i32_const(0)
+            };
+            GlobalType {
+                val_type,
+                mutable: true,
+                shared: false,
+            }
+            .encode(self.globals.push());
             zero.encode(&mut self.globals.bytes);
         }
         for id in [SectionId::Custom, SectionId::Start, SectionId::DataCount] {
@@ -191,7 +226,10 @@ impl Rewriter {
         for (id, data) in &sections {
             module.section(&RawSection { id: *id, data });
         }
-        Ok(Instrumented { code: module.finish(), ..self.done })
+        Ok(Instrumented {
+            code: module.finish(),
+            ..self.done
+        })
     }
 }
 
@@ -220,11 +258,25 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
                 _ => BlockType::Result(wasm_encoder::ValType::I64),
             };
             let function = function.into_validator(Default::default());
-            let frame = rewriter.counters()?.inject(code, &body, function, result, rewriter.bodies.push())?;
+            let frame = rewriter.counters()?.inject(
+                code,
+                &body,
+                function,
+                result,
+                rewriter.bodies.push(),
+            )?;
             rewriter.done.load_work += u64::from(frame);
-            at_most(rewriter.bodies.bytes.len(), MAX_INSTRUMENTED, "bytes of code with its counters")?;
+            at_most(
+                rewriter.bodies.bytes.len(),
+                MAX_INSTRUMENTED,
+                "bytes of code with its counters",
+            )?;
         }
-        sections.extend(payload.as_section().and_then(|(id, range)| Some((id, code.get(range)?.to_vec()))));
+        sections.extend(
+            payload
+                .as_section()
+                .and_then(|(id, range)| Some((id, code.get(range)?.to_vec()))),
+        );
         rewriter.read(code, payload)?;
     }
     rewriter.finish(sections)

@@ -23,7 +23,9 @@ pub enum InvalidCode {
     Malformed(String),
     #[error("the module has more than {max} {what}")]
     TooMany { what: &'static str, max: u64 },
-    #[error("the module imports {0:?}, which is not a host function with the type (i32, i32) -> i32")]
+    #[error(
+        "the module imports {0:?}, which is not a host function with the type (i32, i32) -> i32"
+    )]
     Import(String),
     #[error(
         "the method {0:?} needs a name of 1 to 32 letters, digits or underscores, and no parameters or result"
@@ -41,7 +43,11 @@ impl From<wasmparser::BinaryReaderError> for InvalidCode {
     }
 }
 
-pub(crate) fn at_most(count: impl TryInto<u64>, max: u64, what: &'static str) -> Result<(), InvalidCode> {
+pub(crate) fn at_most(
+    count: impl TryInto<u64>,
+    max: u64,
+    what: &'static str,
+) -> Result<(), InvalidCode> {
     if count.try_into().is_ok_and(|count| count <= max) {
         Ok(())
     } else {
@@ -51,5 +57,8 @@ pub(crate) fn at_most(count: impl TryInto<u64>, max: u64, what: &'static str) ->
 
 /// Whether a text can be the name of a method.
 pub fn is_method(name: &str) -> bool {
-    (1..=32).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    (1..=32).contains(&name.len())
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

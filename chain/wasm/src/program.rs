@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use wasmi::errors::{MemoryError, TableError};
 use wasmi::{
-    AsContextMut, Caller, CompilationMode, Config, Engine, Error, Extern, Func, Global, Instance, Memory,
-    Module, ResourceLimiter, Store, TrapCode, Val,
+    AsContextMut, Caller, CompilationMode, Config, Engine, Error, Extern, Func, Global, Instance,
+    Memory, Module, ResourceLimiter, Store, TrapCode, Val,
 };
 use wasmi_core::LimiterError;
 
@@ -46,20 +46,38 @@ fn out_of_memory() -> ! {
 struct Allocations;
 
 impl ResourceLimiter for Allocations {
-    fn memory_growing(&mut self, _: usize, _: usize, _: Option<usize>) -> Result<bool, LimiterError> {
+    fn memory_growing(
+        &mut self,
+        _: usize,
+        _: usize,
+        _: Option<usize>,
+    ) -> Result<bool, LimiterError> {
         Ok(true)
     }
 
-    fn table_growing(&mut self, _: usize, _: usize, _: Option<usize>) -> Result<bool, LimiterError> {
+    fn table_growing(
+        &mut self,
+        _: usize,
+        _: usize,
+        _: Option<usize>,
+    ) -> Result<bool, LimiterError> {
         Ok(true)
     }
 
     fn memory_grow_failed(&mut self, error: &MemoryError) -> Result<(), LimiterError> {
-        if matches!(error, MemoryError::OutOfSystemMemory) { out_of_memory() } else { Ok(()) }
+        if matches!(error, MemoryError::OutOfSystemMemory) {
+            out_of_memory()
+        } else {
+            Ok(())
+        }
     }
 
     fn table_grow_failed(&mut self, error: &TableError) -> Result<(), LimiterError> {
-        if matches!(error, TableError::OutOfSystemMemory) { out_of_memory() } else { Ok(()) }
+        if matches!(error, TableError::OutOfSystemMemory) {
+            out_of_memory()
+        } else {
+            Ok(())
+        }
     }
 
     fn instances(&self) -> usize {
@@ -93,10 +111,15 @@ fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Re
     let session = store.data_mut();
     let steps = std::mem::replace(&mut session.granted, left).abs_diff(left);
     session.steps += steps;
-    let granted =
-        session.host.charge(steps.div_ceil(STEPS_PER_WORK) + work)?.min(u32::MAX.into()) * STEPS_PER_WORK;
+    let granted = session
+        .host
+        .charge(steps.div_ceil(STEPS_PER_WORK) + work)?
+        .min(u32::MAX.into())
+        * STEPS_PER_WORK;
     session.granted = granted as i64;
-    counter.set(store, Val::I64(granted as i64)).map_err(|_| Stop)
+    counter
+        .set(store, Val::I64(granted as i64))
+        .map_err(|_| Stop)
 }
 
 /// Serves a host function, and returns the length of the response.
@@ -109,17 +132,23 @@ fn serve(
     settle(&mut caller, HOST_WORK)?;
     let (_, memory) = caller.data().exports.ok_or(Stop)?;
     let (memory, session) = memory.data_and_store_mut(&mut caller);
-    let buffer =
-        memory.get_mut(start as usize..).and_then(|rest| rest.get_mut(..length as usize)).ok_or(Stop)?;
+    let buffer = memory
+        .get_mut(start as usize..)
+        .and_then(|rest| rest.get_mut(..length as usize))
+        .ok_or(Stop)?;
     if function == Function::Response {
         // A response is charged once, so it is copied once.
         buffer.copy_from_slice(
-            std::mem::take(&mut session.response).as_bytes().get(..buffer.len()).ok_or(Stop)?,
+            std::mem::take(&mut session.response)
+                .as_bytes()
+                .get(..buffer.len())
+                .ok_or(Stop)?,
         );
         return Ok(0);
     }
-    let request =
-        Some(buffer).filter(|bytes| bytes.len() <= MAX_REQUEST).and_then(|bytes| str::from_utf8(bytes).ok());
+    let request = Some(buffer)
+        .filter(|bytes| bytes.len() <= MAX_REQUEST)
+        .and_then(|bytes| str::from_utf8(bytes).ok());
     let fields = Vec::from_iter(request.ok_or(Stop)?.split('\0'));
     if fields.iter().any(|field| field.contains(char::is_control)) {
         return Err(Stop);
@@ -131,7 +160,8 @@ fn serve(
 
 fn import(function: Function) -> impl Fn(Caller<'_, Session<'_>>, u32, u32) -> Result<u32, Error> {
     move |caller, start, length| {
-        serve(caller, function, start, length).map_err(|Stop| TrapCode::UnreachableCodeReached.into())
+        serve(caller, function, start, length)
+            .map_err(|Stop| TrapCode::UnreachableCodeReached.into())
     }
 }
 
@@ -150,12 +180,18 @@ impl Program {
         }
         // A bug in a parser must not stop every validator.
         let compiled = catch_unwind(|| Self::compile(code));
-        let program =
-            Arc::new(compiled.map_err(|_| InvalidCode::Unsupported("code on which the compiler fails"))??);
+        let program = Arc::new(
+            compiled
+                .map_err(|_| InvalidCode::Unsupported("code on which the compiler fails"))??,
+        );
         let mut cache = cache();
         if cache.len() == MAX_CACHED {
             // Hashes are uniform, so this evicts a random module.
-            let evicted = cache.range(hash..).chain(&*cache).map(|(hash, _)| *hash).next();
+            let evicted = cache
+                .range(hash..)
+                .chain(&*cache)
+                .map(|(hash, _)| *hash)
+                .next();
             cache.retain(|hash, _| Some(*hash) != evicted);
         }
         cache.insert(hash, program.clone());
@@ -178,7 +214,10 @@ impl Program {
         let engine = Engine::new(config.compilation_mode(CompilationMode::Eager));
         let module = Module::new(&engine, &instrumented.code)
             .map_err(|why| InvalidCode::Malformed(why.to_string()))?;
-        Ok(Self { instrumented, module })
+        Ok(Self {
+            instrumented,
+            module,
+        })
     }
 
     /// Runs the module's start function, and then `method`, if there is one.
@@ -194,7 +233,10 @@ impl Program {
         let mut store = Store::new(self.module.engine(), session);
         store.limiter(|session| &mut session.allocations);
         let result = self.run_in(&mut store, method).and(settle(&mut store, 0));
-        Run { result, steps: store.data().steps }
+        Run {
+            result,
+            steps: store.data().steps,
+        }
     }
 
     fn run_in(&self, store: &mut Store<Session<'_>>, method: Option<&str>) -> Result<(), Stop> {
@@ -205,10 +247,13 @@ impl Program {
         let wrap = |function: &Function| Extern::Func(Func::wrap(&mut *store, import(*function)));
         let imports = Vec::from_iter(self.instrumented.imports.iter().map(wrap));
         let instance = Instance::new(&mut *store, &self.module, &imports).map_err(stopped)?;
-        store.data_mut().exports =
-            instance.get_global(&*store, STEPS).zip(instance.get_memory(&*store, MEMORY));
+        store.data_mut().exports = instance
+            .get_global(&*store, STEPS)
+            .zip(instance.get_memory(&*store, MEMORY));
         settle(&mut *store, 0)?;
-        let method = method.map(|name| instance.get_func(&*store, name).ok_or(Stop)).transpose()?;
+        let method = method
+            .map(|name| instance.get_func(&*store, name).ok_or(Stop))
+            .transpose()?;
         for function in instance.get_func(&*store, START).into_iter().chain(method) {
             function.call(&mut *store, &[], &mut []).map_err(stopped)?;
         }

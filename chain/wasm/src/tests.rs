@@ -11,7 +11,11 @@ use super::*;
 
 const LIMIT: u64 = 20_000;
 const INTEGER: BlockType = BlockType::Result(ValType::I32);
-const WORD: MemArg = MemArg { offset: 0, align: 0, memory_index: 0 };
+const WORD: MemArg = MemArg {
+    offset: 0,
+    align: 0,
+    memory_index: 0,
+};
 const VOTE: &[u8] = include_bytes!("../../../client/contracts/build/ranked-choice.wasm");
 const BALLOTS: &str = concat!("3\0", "4 1,2\0", "3 2\0", "2 3,2");
 
@@ -26,7 +30,12 @@ impl Host for Budget {
     }
 
     fn call(&mut self, function: Function, _: &[&str]) -> Result<String, Stop> {
-        Ok(if function == Function::Input { BALLOTS } else { "" }.into())
+        Ok(if function == Function::Input {
+            BALLOTS
+        } else {
+            ""
+        }
+        .into())
     }
 }
 
@@ -40,53 +49,75 @@ fn module(functions: &[Code]) -> Vec<u8> {
     let main = vec![I32Const(0), Call(0), I32Store(WORD)];
     for (index, code) in functions.iter().chain([&main]).enumerate() {
         let mut body = wasm::Function::new([(1, ValType::I32)]);
-        code.iter().chain([&End]).fold(&mut body, |body, instruction| body.instruction(instruction));
+        code.iter()
+            .chain([&End])
+            .fold(&mut body, |body, instruction| body.instruction(instruction));
         declared.function((index == functions.len()).into());
         bodies.function(&body);
     }
-    let memory =
-        wasm::MemoryType { minimum: 1, maximum: None, memory64: false, shared: false, page_size_log2: None };
+    let memory = wasm::MemoryType {
+        minimum: 1,
+        maximum: None,
+        memory64: false,
+        shared: false,
+        page_size_log2: None,
+    };
     let mut exports = wasm::ExportSection::new();
-    exports.export("tally", wasm::ExportKind::Func, functions.len() as u32).export(
-        "memory",
-        wasm::ExportKind::Memory,
-        0,
-    );
+    exports
+        .export("tally", wasm::ExportKind::Func, functions.len() as u32)
+        .export("memory", wasm::ExportKind::Memory, 0);
     let mut module = wasm::Module::new();
-    module.section(&types).section(&declared).section(wasm::MemorySection::new().memory(memory));
+    module
+        .section(&types)
+        .section(&declared)
+        .section(wasm::MemorySection::new().memory(memory));
     module.section(&exports).section(&bodies);
     module.finish()
 }
 
 fn run(code: &[u8]) -> Run {
-    Program::load(code).unwrap().run(Some("tally"), &mut Budget(0))
+    Program::load(code)
+        .unwrap()
+        .run(Some("tally"), &mut Budget(0))
 }
 
 /// Generates code that leaves one integer. Every label takes one, so any branch is valid.
 fn expression() -> impl Strategy<Value = Code> {
     let leaf = prop_oneof![8 => (0..5).prop_map(I32Const), 1 => any::<i32>().prop_map(I32Const), 3 => Just(LocalGet(0)),
         1 => (0..3u32).prop_map(Call), 1 => Just(MemorySize(0))];
-    leaf.prop_map(|one| vec![one]).prop_recursive(6, 60, 3, |inner| {
-        (0..14, inner.clone(), inner.clone(), inner).prop_map(|(kind, a, b, c)| {
-            let parts: &[&[Instruction]] = match kind {
-                0 => &[&a, &b, &[I32Add, LocalTee(0)]],
-                1 => &[&a, &b, &[I32DivU]],
-                2 => &[&a, &[If(INTEGER)], &b, &[Else], &c, &[End]],
-                3 => &[&[Loop(INTEGER)], &a, &b, &[I32Eq, BrIf(0)], &c, &[End]],
-                4 => &[&[Block(INTEGER)], &a, &b, &[BrIf(1), End]],
-                5 => &[&a, &[Return]],
-                6 => &[&a, &[MemoryGrow(0)]],
-                7 => &[&a, &b, &c, &[MemoryFill(0), LocalGet(0)]],
-                8 => &[&a, &b, &c, &[MemoryCopy { src_mem: 0, dst_mem: 0 }, LocalGet(0)]],
-                9 => &[&a, &[I32Load8U(WORD)]],
-                10 => &[&a, &b, &[I32Store(WORD)], &c],
-                11 => &[&a, &b, &[BrTable(vec![0].into(), 0)]],
-                12 => &[&a, &b, &c, &[Select]],
-                _ => &[&a, &b, &[I32Sub]],
-            };
-            parts.concat()
+    leaf.prop_map(|one| vec![one])
+        .prop_recursive(6, 60, 3, |inner| {
+            (0..14, inner.clone(), inner.clone(), inner).prop_map(|(kind, a, b, c)| {
+                let parts: &[&[Instruction]] = match kind {
+                    0 => &[&a, &b, &[I32Add, LocalTee(0)]],
+                    1 => &[&a, &b, &[I32DivU]],
+                    2 => &[&a, &[If(INTEGER)], &b, &[Else], &c, &[End]],
+                    3 => &[&[Loop(INTEGER)], &a, &b, &[I32Eq, BrIf(0)], &c, &[End]],
+                    4 => &[&[Block(INTEGER)], &a, &b, &[BrIf(1), End]],
+                    5 => &[&a, &[Return]],
+                    6 => &[&a, &[MemoryGrow(0)]],
+                    7 => &[&a, &b, &c, &[MemoryFill(0), LocalGet(0)]],
+                    8 => &[
+                        &a,
+                        &b,
+                        &c,
+                        &[
+                            MemoryCopy {
+                                src_mem: 0,
+                                dst_mem: 0,
+                            },
+                            LocalGet(0),
+                        ],
+                    ],
+                    9 => &[&a, &[I32Load8U(WORD)]],
+                    10 => &[&a, &b, &[I32Store(WORD)], &c],
+                    11 => &[&a, &b, &[BrTable(vec![0].into(), 0)]],
+                    12 => &[&a, &b, &c, &[Select]],
+                    _ => &[&a, &b, &[I32Sub]],
+                };
+                parts.concat()
+            })
         })
-    })
 }
 
 fn program() -> impl Strategy<Value = Vec<u8>> {
@@ -95,17 +126,35 @@ fn program() -> impl Strategy<Value = Vec<u8>> {
 
 #[test]
 fn loops_recursion_and_memory_stop_at_exact_counts() {
-    let stopped =
-        |code: Code| Some(run(&module(&[code]))).filter(|run| run.result.is_err()).map(|run| run.steps);
+    let stopped = |code: Code| {
+        Some(run(&module(&[code])))
+            .filter(|run| run.result.is_err())
+            .map(|run| run.steps)
+    };
     // The method costs 37 steps and 19 of the stack. Entering a function costs 33, plus its instructions.
-    assert_eq!(stopped(vec![Loop(INTEGER), Br(0), End]), Some(37 + 35 + 15_993 * 10));
-    assert_eq!(stopped(vec![Call(0)]), Some(37 + ((16_384 - 19) / 18 + 1) * 35));
+    assert_eq!(
+        stopped(vec![Loop(INTEGER), Br(0), End]),
+        Some(37 + 35 + 15_993 * 10)
+    );
+    assert_eq!(
+        stopped(vec![Call(0)]),
+        Some(37 + ((16_384 - 19) / 18 + 1) * 35)
+    );
     assert_eq!(stopped(vec![I32Const(9), MemoryGrow(0)]), None);
-    assert_eq!(stopped(vec![I32Const(63), MemoryGrow(0)]), Some(37 + 67 + 63 * 16_384));
+    assert_eq!(
+        stopped(vec![I32Const(63), MemoryGrow(0)]),
+        Some(37 + 67 + 63 * 16_384)
+    );
     for pages in [64, -1] {
         assert_eq!(stopped(vec![I32Const(pages), MemoryGrow(0)]), Some(37 + 67));
     }
-    let fill = vec![I32Const(0), I32Const(0), I32Const(-1), MemoryFill(0), I32Const(0)];
+    let fill = vec![
+        I32Const(0),
+        I32Const(0),
+        I32Const(-1),
+        MemoryFill(0),
+        I32Const(0),
+    ];
     assert_eq!(stopped(fill), Some(37 + 70 + (1 << 29) - 1));
 }
 
@@ -123,8 +172,20 @@ fn every_exit_of_a_function_releases_its_frame() {
         LocalGet(0),
         End,
     ];
-    for exit in [vec![], vec![Return], vec![Br(0)], vec![I32Const(0), BrTable(vec![].into(), 0)]] {
-        assert_eq!(run(&module(&[repeat.clone(), [vec![I32Const(1)], exit].concat()])).result, Ok(()));
+    for exit in [
+        vec![],
+        vec![Return],
+        vec![Br(0)],
+        vec![I32Const(0), BrTable(vec![].into(), 0)],
+    ] {
+        assert_eq!(
+            run(&module(&[
+                repeat.clone(),
+                [vec![I32Const(1)], exit].concat()
+            ]))
+            .result,
+            Ok(())
+        );
     }
 }
 
@@ -143,7 +204,11 @@ fn floats_unknown_features_and_access_to_the_counters_are_rejected() {
         [vec![I32Const(0); 65], vec![Return]].concat(),
         [vec![Nop; MAX_CODE], vec![I32Const(0)]].concat(),
     ] {
-        assert!(instrument(&module(std::slice::from_ref(&code))).is_err(), "{:?}", &code[..1]);
+        assert!(
+            instrument(&module(std::slice::from_ref(&code))).is_err(),
+            "{:?}",
+            &code[..1]
+        );
     }
 }
 
@@ -167,18 +232,38 @@ proptest! {
 #[ignore = "test-all: needs Node.js"]
 fn node_counts_the_same_steps_and_the_counters_change_no_result() {
     let mut runner = TestRunner::deterministic();
-    let mut all = Vec::from_iter((0..1500).map(|_| program().new_tree(&mut runner).unwrap().current()));
+    let mut all =
+        Vec::from_iter((0..1500).map(|_| program().new_tree(&mut runner).unwrap().current()));
     all.push(VOTE.into());
-    let modules = Vec::from_iter(all.iter().map(|code| [code.clone(), instrument(code).unwrap().code]));
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../client/contracts/test/count.mjs");
-    let mut node =
-        Command::new("node").arg(script).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let modules = Vec::from_iter(
+        all.iter()
+            .map(|code| [code.clone(), instrument(code).unwrap().code]),
+    );
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../client/contracts/test/count.mjs"
+    );
+    let mut node = Command::new("node")
+        .arg(script)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let request = json!({ "limit": LIMIT * 8, "input": BALLOTS, "modules": modules });
-    serde_json::to_writer(std::io::BufWriter::new(node.stdin.take().unwrap()), &request).unwrap();
+    serde_json::to_writer(
+        std::io::BufWriter::new(node.stdin.take().unwrap()),
+        &request,
+    )
+    .unwrap();
     let counted: Value = serde_json::from_slice(&node.wait_with_output().unwrap().stdout).unwrap();
     let own = Vec::from_iter(all.iter().map(|code| run(code)));
     for (index, run) in own.iter().enumerate() {
-        assert_eq!(counted[index], json!([run.result.is_ok(), run.steps]), "{:?}", all[index]);
+        assert_eq!(
+            counted[index],
+            json!([run.result.is_ok(), run.steps]),
+            "{:?}",
+            all[index]
+        );
     }
     assert!(own.iter().filter(|run| run.result.is_ok()).count() > 100 && own[1500].result.is_ok());
     assert!(own.iter().filter(|run| run.steps > LIMIT * 8).count() > 20);

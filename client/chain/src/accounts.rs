@@ -7,8 +7,8 @@ use jsonrpsee_ws_client::WsClient;
 use wmall_chain_api::{ApiCode, ChainApiClient, Hex, ProofView};
 use wmall_client_light::{ChainError, Connection, failed};
 use wmall_ledger::{
-    AccountId, AccountPage, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Holding, Key, KeyProof,
-    account_key, decode, holding_key, prove, prove_key, state_root,
+    AccountId, AccountPage, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Holding, Key,
+    KeyProof, account_key, decode, holding_key, prove, prove_key, state_root,
 };
 use wmall_rbft::{Digest, Time};
 
@@ -55,12 +55,17 @@ impl ChainClient {
     pub async fn holdings(&self, id: &AccountId) -> Result<(Vec<Holding>, u64), ChainError> {
         match self
             .network
-            .inquire(self.nearest().await?, |client| async move { self.holdings_at(&client, id).await })
+            .inquire(self.nearest().await?, |client| async move {
+                self.holdings_at(&client, id).await
+            })
             .await
         {
             Err(why) if self.has_no_checkpoint(&why).await => {
                 let (proof, state) = self.at_genesis(|state| prove(state, id))?;
-                Ok((proof.verify(&state.root, id).map_err(not_proven)?.1, state.height))
+                Ok((
+                    proof.verify(&state.root, id).map_err(not_proven)?.1,
+                    state.height,
+                ))
             }
             found => found,
         }
@@ -78,7 +83,9 @@ impl ChainClient {
         from: Option<Key>,
     ) -> Result<(AccountPage, u64), ChainError> {
         self.network
-            .inquire(self.nearest().await?, |client| async move { self.page_at(&client, id, from).await })
+            .inquire(self.nearest().await?, |client| async move {
+                self.page_at(&client, id, from).await
+            })
             .await
     }
 
@@ -113,9 +120,13 @@ impl ChainClient {
         id: &AccountId,
         from: Option<Key>,
     ) -> Result<(AccountPage, u64), ChainError> {
-        let view = client.account_page((*id).into(), from.map(Hex)).await.map_err(failed)?;
+        let view = client
+            .account_page((*id).into(), from.map(Hex))
+            .await
+            .map_err(failed)?;
         let state = self.state_of(client, &view).await?;
-        let page = decode::<AccountProof>(&view.proof.0)?.verify_page(&state.root, id, from.as_ref());
+        let page =
+            decode::<AccountProof>(&view.proof.0)?.verify_page(&state.root, id, from.as_ref());
         Ok((page.map_err(not_proven)?, state.height))
     }
 
@@ -128,7 +139,10 @@ impl ChainClient {
     ) -> Result<Entry, ChainError> {
         let key = &asset.map_or_else(|| account_key(id), |asset| holding_key(id, asset));
         let request = |client: Connection| async move {
-            let view = client.entry_proof((*id).into(), asset.map(|asset| asset.0)).await.map_err(failed)?;
+            let view = client
+                .entry_proof((*id).into(), asset.map(|asset| asset.0))
+                .await
+                .map_err(failed)?;
             self.entry_of(&client, &view, key).await
         };
         match self.network.inquire(first, request).await {
@@ -146,20 +160,45 @@ impl ChainClient {
     ) -> Result<Entry, ChainError> {
         let state = self.state_of(client, view).await?;
         let proof = decode::<KeyProof>(&view.proof.0)?;
-        Ok((proof.verify(&state.root, key).map_err(not_proven)?.map(<[u8]>::to_vec), state))
+        Ok((
+            proof
+                .verify(&state.root, key)
+                .map_err(not_proven)?
+                .map(<[u8]>::to_vec),
+            state,
+        ))
     }
 
     pub(crate) fn entry_at_genesis(&self, key: &Key) -> Result<Entry, ChainError> {
         let (proof, state) = self.at_genesis(|state| prove_key(state, key))?;
-        Ok((proof.verify(&state.root, key).map_err(not_proven)?.map(<[u8]>::to_vec), state))
+        Ok((
+            proof
+                .verify(&state.root, key)
+                .map_err(not_proven)?
+                .map(<[u8]>::to_vec),
+            state,
+        ))
     }
 
     /// Verifies the checkpoint of a proof. The caller checks the proof against the returned root.
-    async fn state_of(&self, client: &WsClient, view: &ProofView) -> Result<ProvenState, ChainError> {
+    async fn state_of(
+        &self,
+        client: &WsClient,
+        view: &ProofView,
+    ) -> Result<ProvenState, ChainError> {
         let certified: CertifiedCheckpoint = decode(&view.checkpoint.0)?;
         self.network.verify(client, &certified).await?;
-        let Checkpoint { sequence, time, state: root, .. } = certified.checkpoint;
-        Ok(ProvenState { root, height: sequence.0, time })
+        let Checkpoint {
+            sequence,
+            time,
+            state: root,
+            ..
+        } = certified.checkpoint;
+        Ok(ProvenState {
+            root,
+            height: sequence.0,
+            time,
+        })
     }
 
     /// Returns whether a failed request means that the chain has no stable checkpoint yet.
@@ -173,8 +212,12 @@ impl ChainClient {
         if !failure.is_unconfirmed() {
             return matches!(failure, ChainError::NotFound(_));
         }
-        let statuses: Vec<_> =
-            self.statuses().await.into_iter().filter_map(|(_, status)| status.ok()).collect();
+        let statuses: Vec<_> = self
+            .statuses()
+            .await
+            .into_iter()
+            .filter_map(|(_, status)| status.ok())
+            .collect();
         !statuses.is_empty() && statuses.iter().all(|status| status.final_height == 0)
     }
 
@@ -188,11 +231,23 @@ impl ChainClient {
                  first checkpoint";
             return Err(ChainError::NotFound(why.into()));
         }
-        let writes = wmall_chain_runtime::launch(&self.network.genesis, &self.sections, &BTreeMap::new());
-        let writes = writes.map_err(|e| ChainError::Genesis(e.into()))?.into_iter();
-        let state: BTreeMap<_, _> = writes.filter_map(|(key, value)| Some((key, value?))).collect();
+        let writes =
+            wmall_chain_runtime::launch(&self.network.genesis, &self.sections, &BTreeMap::new());
+        let writes = writes
+            .map_err(|e| ChainError::Genesis(e.into()))?
+            .into_iter();
+        let state: BTreeMap<_, _> = writes
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect();
         let root = state_root(&state);
         let state: Vec<_> = state.into_iter().collect();
-        Ok((prove(&state), ProvenState { root, height: 0, time: self.network.genesis.time }))
+        Ok((
+            prove(&state),
+            ProvenState {
+                root,
+                height: 0,
+                time: self.network.genesis.time,
+            },
+        ))
     }
 }

@@ -39,27 +39,47 @@ impl ChainClient {
         trusted: Option<&Checkpoint>,
         progress: &Progress,
     ) -> Result<Audited, ChainError> {
-        for status in self.statuses().await.into_iter().filter_map(|(_, status)| status.ok()) {
+        for status in self
+            .statuses()
+            .await
+            .into_iter()
+            .filter_map(|(_, status)| status.ok())
+        {
             if let Some(fork) = status.fork {
-                return Err(ChainError::forked(&format!("{} reports: {fork}", status.name)));
+                return Err(ChainError::forked(&format!(
+                    "{} reports: {fork}",
+                    status.name
+                )));
             }
         }
         let last = *heights.end();
         let client = self.network.final_up_to(last).await?;
         let mut light = None;
         if let Some(trusted) = trusted {
-            let now = self.network.proven_block(&client, trusted.sequence.0, &mut light).await?;
+            let now = self
+                .network
+                .proven_block(&client, trusted.sequence.0, &mut light)
+                .await?;
             if now.block.header.hash() != trusted.block {
-                let why =
-                    format!("block {} differs from the block of the trusted checkpoint", trusted.sequence);
+                let why = format!(
+                    "block {} differs from the block of the trusted checkpoint",
+                    trusted.sequence
+                );
                 return Err(ChainError::NotProven(why));
             }
         }
-        let mut sum = Audited { blocks: 0, transactions: 0, last: None };
+        let mut sum = Audited {
+            blocks: 0,
+            transactions: 0,
+            last: None,
+        };
         let mut before = None;
         for height in heights {
             let header = {
-                let found = self.network.proven_block(&client, height, &mut light).await?;
+                let found = self
+                    .network
+                    .proven_block(&client, height, &mut light)
+                    .await?;
                 sum.transactions += found.block.receipts.len() as u64;
                 found.block.header
             };
@@ -97,7 +117,12 @@ impl ChainClient {
         let client = self.network.final_up_to(*heights.end()).await?;
         let mut light = None;
         for height in heights {
-            if !visit(self.network.proven_block(&client, height, &mut light).await?.block)? {
+            if !visit(
+                self.network
+                    .proven_block(&client, height, &mut light)
+                    .await?
+                    .block,
+            )? {
                 break;
             }
         }

@@ -7,8 +7,8 @@ use jsonrpsee::core::client::Subscription;
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_api::{
-    BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, ParametersView, PlaceView,
-    ReportView, StatusView, Subject, ValidatorsView,
+    BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, ParametersView,
+    PlaceView, ReportView, StatusView, Subject, ValidatorsView,
 };
 use wmall_chain_base::ChainConfig;
 use wmall_chain_runtime::Sections;
@@ -33,9 +33,16 @@ impl Following {
     ///
     /// [`ChainError::Unreachable`] if a notification cannot be decoded.
     pub async fn next(&mut self) -> Option<Result<EntryView, ChainError>> {
-        let entry = self.entries.next().await?.map_err(|e| ChainError::Unreachable(e.to_string()));
+        let entry = self
+            .entries
+            .next()
+            .await?
+            .map_err(|e| ChainError::Unreachable(e.to_string()));
         if let Ok(EntryView { place, .. }) = &entry {
-            self.next = PlaceView { index: place.index.saturating_add(1), ..*place };
+            self.next = PlaceView {
+                index: place.index.saturating_add(1),
+                ..*place
+            };
         }
         Some(entry)
     }
@@ -98,7 +105,9 @@ impl ChainClient {
     pub fn new(config: &ChainConfig, timeout: Duration) -> Result<Self, ChainError> {
         let files = GenesisFiles::new(&config.genesis);
         let network = Network::new(config, files.load()?, timeout)?;
-        let sections = files.sections().map_err(wmall_chain_api::GenesisError::from)?;
+        let sections = files
+            .sections()
+            .map_err(wmall_chain_api::GenesisError::from)?;
         Ok(Self { network, sections })
     }
 
@@ -108,7 +117,10 @@ impl ChainClient {
     /// and remembers the epochs in memory only.
     #[must_use]
     pub fn with_epoch_file(self, file: &Path) -> Self {
-        Self { network: self.network.with_epoch_file(file), ..self }
+        Self {
+            network: self.network.with_epoch_file(file),
+            ..self
+        }
     }
 
     /// Returns the chain's genesis.
@@ -127,7 +139,9 @@ impl ChainClient {
     pub(crate) async fn indexed(&self, from: PlaceView) -> Result<Connection, ChainError> {
         let lacking = |first: u64| first.saturating_sub(from.height.max(1));
         self.network
-            .choose(self.network.nearest().await, |status| status.first_indexed.map_or(u64::MAX, lacking))
+            .choose(self.network.nearest().await, |status| {
+                status.first_indexed.map_or(u64::MAX, lacking)
+            })
             .await
     }
 
@@ -167,10 +181,16 @@ impl ChainClient {
     /// Only the [common errors](ChainClient#errors).
     pub async fn any_indexed(&self, final_height: u64) -> Result<WsClient, ChainError> {
         let lacks = |status: &StatusView| {
-            let unindexed = status.first_indexed.map_or(u64::MAX, |first| first.saturating_sub(1));
+            let unindexed = status
+                .first_indexed
+                .map_or(u64::MAX, |first| first.saturating_sub(1));
             unindexed.saturating_add(final_height.saturating_sub(status.final_height))
         };
-        self.network.dialer.detach(self.network.choose(self.network.nearest().await, lacks).await?)
+        self.network.dialer.detach(
+            self.network
+                .choose(self.network.nearest().await, lacks)
+                .await?,
+        )
     }
 
     /// Returns the block at `height`, or the latest block for `None`, unverified. [`Self::export`] returns a
@@ -190,10 +210,9 @@ impl ChainClient {
     /// ```
     pub async fn block(&self, height: Option<u64>) -> Result<BlockView, ChainError> {
         self.network
-            .inquire(
-                self.nearest().await?,
-                |client| async move { client.block(height).await.map_err(failed) },
-            )
+            .inquire(self.nearest().await?, |client| async move {
+                client.block(height).await.map_err(failed)
+            })
             .await
     }
 
@@ -214,7 +233,10 @@ impl ChainClient {
     /// }
     /// # Ok(()) }
     /// ```
-    pub async fn export(&self, height: u64) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
+    pub async fn export(
+        &self,
+        height: u64,
+    ) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
         self.network.export(height).await
     }
 
@@ -224,8 +246,17 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`ChainError::Refused`] if no reachable validator has a transaction index that reaches back to `from`.
-    pub async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> Result<HistoryView, ChainError> {
-        self.indexed(from).await?.history(of, from, limit).await.map_err(failed)
+    pub async fn history(
+        &self,
+        of: Subject,
+        from: PlaceView,
+        limit: u32,
+    ) -> Result<HistoryView, ChainError> {
+        self.indexed(from)
+            .await?
+            .history(of, from, limit)
+            .await
+            .map_err(failed)
     }
 
     /// Subscribes to the final transactions of an account or topic: first the existing ones, starting at
@@ -237,7 +268,11 @@ impl ChainClient {
     pub async fn follow(&self, of: Subject, from: PlaceView) -> Result<Following, ChainError> {
         let client = self.network.dialer.detach(self.indexed(from).await?)?;
         let entries = client.follow_history(of, from).await.map_err(failed)?;
-        Ok(Following { entries, next: from, _client: client })
+        Ok(Following {
+            entries,
+            next: from,
+            _client: client,
+        })
     }
 
     /// Returns the validator set of the current epoch, as one validator reports it.
@@ -292,7 +327,9 @@ impl ChainClient {
     /// Fetches settings, metrics and recent log lines from every configured validator, and returns each
     /// address with its report or error. From another machine this requires an operator token.
     pub async fn reports(&self) -> Vec<(Address, Result<ReportView, ChainError>)> {
-        self.network.ask_each(|client| async move { client.report().await.map_err(failed) }).await
+        self.network
+            .ask_each(|client| async move { client.report().await.map_err(failed) })
+            .await
     }
 
     /// Verifies the proof of a receipt.
@@ -304,9 +341,14 @@ impl ChainClient {
     ) -> Result<FinalReceipt, ChainError> {
         let receipt: FinalReceipt = decode(&proof.0)?;
         if Hex::from(receipt.receipt.id) != id {
-            return Err(ChainError::NotProven("the proof is for a different transaction".into()));
+            return Err(ChainError::NotProven(
+                "the proof is for a different transaction".into(),
+            ));
         }
-        let (light, _) = self.network.light_at(client, receipt.checkpoint.checkpoint.epoch.0).await?;
+        let (light, _) = self
+            .network
+            .light_at(client, receipt.checkpoint.checkpoint.epoch.0)
+            .await?;
         light.check_receipt(&receipt, &Zip215)?;
         self.network.accept(&receipt.checkpoint)?;
         Ok(receipt)

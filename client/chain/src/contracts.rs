@@ -19,9 +19,14 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if it does not exist.
     pub async fn contract(&self, id: u32) -> Result<Contract, ChainError> {
-        let none =
-            || ChainError::NotFound(format!("there is no contract {id}; `wmall contract ls` lists them"));
-        self.latest_entry(&CONTRACTS, &Position(id.into())).await?.ok_or_else(none)
+        let none = || {
+            ChainError::NotFound(format!(
+                "there is no contract {id}; `wmall contract ls` lists them"
+            ))
+        };
+        self.latest_entry(&CONTRACTS, &Position(id.into()))
+            .await?
+            .ok_or_else(none)
     }
 
     /// Returns the value of a contract's key, proven.
@@ -39,10 +44,21 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`PlanError::Rejected`] if the call fails.
-    pub async fn try_contract(&self, call: &Call, caller: Option<AccountId>) -> Result<Trial, PlanError> {
+    pub async fn try_contract(
+        &self,
+        call: &Call,
+        caller: Option<AccountId>,
+    ) -> Result<Trial, PlanError> {
         let query = json!({ "try": { "call": call, "caller": caller, "at_ms": now_ms() } });
-        match self.query_from(self.newest_final().await.unwrap_or(0), "contracts", query).await? {
-            Trial { code: code @ 1.., reason, .. } => Err(PlanError::Rejected(Rejection {
+        match self
+            .query_from(self.newest_final().await.unwrap_or(0), "contracts", query)
+            .await?
+        {
+            Trial {
+                code: code @ 1..,
+                reason,
+                ..
+            } => Err(PlanError::Rejected(Rejection {
                 reason: reason.unwrap_or_default(),
                 ..Rejection::of(code)
             })),
@@ -61,11 +77,23 @@ impl ChainClient {
         caller: AccountId,
         reference: String,
     ) -> Result<Body, PlanError> {
-        let is_retry = !reference.is_empty() && self.reference(&caller, &reference).await?.is_some();
+        let is_retry =
+            !reference.is_empty() && self.reference(&caller, &reference).await?.is_some();
         // A retry does not run the contract, so it needs no work.
-        let limit =
-            if is_retry { 0 } else { self.try_contract(&call, Some(caller)).await?.limit.min(MAX_LIMIT) };
-        Ok(Act::Call { call, limit, reference }.body())
+        let limit = if is_retry {
+            0
+        } else {
+            self.try_contract(&call, Some(caller))
+                .await?
+                .limit
+                .min(MAX_LIMIT)
+        };
+        Ok(Act::Call {
+            call,
+            limit,
+            reference,
+        }
+        .body())
     }
 
     /// Returns the options and the result of a proposal that names a voting script, proven.

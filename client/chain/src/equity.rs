@@ -20,7 +20,9 @@ impl ChainClient {
     pub async fn equity(&self) -> Result<equity::Overview, ChainError> {
         let overview: Option<_> = self.query_as("equity", json!("overview")).await?;
         overview.ok_or_else(|| {
-            ChainError::NotFound("the council has not created WMALL yet (`wmall equity create`)".into())
+            ChainError::NotFound(
+                "the council has not created WMALL yet (`wmall equity create`)".into(),
+            )
         })
     }
 
@@ -32,7 +34,9 @@ impl ChainClient {
     pub async fn dividends(&self, account: &AccountId) -> Result<u64, ChainError> {
         let query = json!({ "dividends": { "account": account, "at_ms": now_ms() } });
         let units: String = self.query_as("equity", query).await?;
-        units.parse().map_err(|_| ChainError::NotProven("the dividends are not a number".into()))
+        units
+            .parse()
+            .map_err(|_| ChainError::NotProven("the dividends are not a number".into()))
     }
 
     /// Returns a proposal with its votes, proven.
@@ -43,7 +47,9 @@ impl ChainClient {
     pub async fn proposal(&self, id: u64) -> Result<Proposal, ChainError> {
         let found = self.table_entry(&PROPOSALS, &Position(id.into())).await?;
         found.ok_or_else(|| {
-            ChainError::NotFound(format!("there is no proposal {id}; `wmall gov proposals` lists them"))
+            ChainError::NotFound(format!(
+                "there is no proposal {id}; `wmall gov proposals` lists them"
+            ))
         })
     }
 
@@ -62,7 +68,8 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn earnings(&self, account: &AccountId) -> Result<Earnings, ChainError> {
-        self.query_as("rewards", json!({ "earnings": account })).await
+        self.query_as("rewards", json!({ "earnings": account }))
+            .await
     }
 
     /// Returns the data nodes' figures and rewards in a period that has been paid, unverified.
@@ -71,7 +78,8 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn node_rewards(&self, period: u32) -> Result<Vec<NodeReward>, ChainError> {
-        self.query_as("rewards", json!({ "nodes": { "period": period } })).await
+        self.query_as("rewards", json!({ "nodes": { "period": period } }))
+            .await
     }
 
     /// Returns the order book and the recent auctions of WMALL or a merchant's points, unverified.
@@ -98,7 +106,11 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn treasury_quote(&self, side: Side) -> Result<TreasuryQuote, ChainError> {
-        self.query_as("market", json!({ "treasury": { "side": side, "at_ms": now_ms() } })).await
+        self.query_as(
+            "market",
+            json!({ "treasury": { "side": side, "at_ms": now_ms() } }),
+        )
+        .await
     }
 
     /// Returns the seats, the candidates and the election, unverified.
@@ -125,7 +137,8 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn proposals(&self, from: u64) -> Result<Vec<Proposal>, ChainError> {
-        self.query_as("gov", json!({ "proposals": { "from": from } })).await
+        self.query_as("gov", json!({ "proposals": { "from": from } }))
+            .await
     }
 
     /// Returns the result code of a proposal that passed but was not executed. Before protocol 4 there is none.
@@ -137,6 +150,10 @@ impl ChainClient {
         if self.protocol().await? < 4 {
             return Ok(None);
         }
-        self.table_entry(&wmall_chain_runtime::gov::PROPOSAL_FAILURES, &Position(id.into())).await
+        self.table_entry(
+            &wmall_chain_runtime::gov::PROPOSAL_FAILURES,
+            &Position(id.into()),
+        )
+        .await
     }
 }

@@ -50,7 +50,12 @@ pub struct SendError {
 
 impl SendError {
     pub(crate) fn of(error: ChainError, sent: &Unsigned) -> Self {
-        Self { in_doubt: error.is_in_doubt().then(|| (sent.id().into(), sent.valid_until_ms)), error }
+        Self {
+            in_doubt: error
+                .is_in_doubt()
+                .then(|| (sent.id().into(), sent.valid_until_ms)),
+            error,
+        }
     }
 
     /// Returns the cause, which then names a transaction that is in doubt. A timeout already does.
@@ -91,7 +96,11 @@ impl ChainClient {
     /// Returns the [`SendError::error`] of [`Self::execute`]. If the error [is in doubt](ChainError::is_in_doubt), the
     /// operation may still execute, and the error names its transaction.
     pub async fn act(&self, key: &KeyFile, body: Body) -> Result<FinalReceipt, ChainError> {
-        self.execute(key, body, Stage::Final).await.map_err(SendError::into_cause)?.acknowledged.into_final()
+        self.execute(key, body, Stage::Final)
+            .await
+            .map_err(SendError::into_cause)?
+            .acknowledged
+            .into_final()
     }
 
     /// Signs and sends `body` for the key's account, and waits for proof that it is [`Stage::Ordered`] or
@@ -125,7 +134,12 @@ impl ChainClient {
     /// }
     /// # Ok(()) }
     /// ```
-    pub async fn execute(&self, key: &KeyFile, body: Body, until: Stage) -> Result<Executed, SendError> {
+    pub async fn execute(
+        &self,
+        key: &KeyFile,
+        body: Body,
+        until: Stage,
+    ) -> Result<Executed, SendError> {
         self.execute_sponsored(key, None, body, until).await
     }
 
@@ -161,16 +175,25 @@ impl ChainClient {
             // The last lane is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
             let prepared = self.prepare(key, sponsor, action, lane).await;
-            let attempt = prepared.map_err(|error| SendError { error, in_doubt: None })?;
+            let attempt = prepared.map_err(|error| SendError {
+                error,
+                in_doubt: None,
+            })?;
             let unsigned = &attempt.transaction.unsigned;
             let id = unsigned.id();
             let Ok(_claim) = claim(&id) else { continue };
             let sending = async {
-                match self.send_before(&attempt.transaction, until, deadline).await {
+                match self
+                    .send_before(&attempt.transaction, until, deadline)
+                    .await
+                {
                     // Keeps waiting for the proof that lets the operation be signed again.
                     Err(Unsent::NonceUsed(_)) => {
                         tokio::time::sleep_until(deadline.into()).await;
-                        Err(ChainError::Timeout { id: id.into(), after: self.network.timeout })
+                        Err(ChainError::Timeout {
+                            id: id.into(),
+                            after: self.network.timeout,
+                        })
                     }
                     sent => sent.map_err(ChainError::from),
                 }
@@ -185,7 +208,10 @@ impl ChainClient {
             if Instant::now() >= deadline {
                 let why = "the operation was not executed: other transactions of this account kept taking its \
                      nonce until the timeout";
-                return Err(SendError { error: ChainError::Refused(why.into()), in_doubt: None });
+                return Err(SendError {
+                    error: ChainError::Refused(why.into()),
+                    in_doubt: None,
+                });
             }
         }
     }
@@ -206,19 +232,35 @@ impl ChainClient {
 
     async fn is_void(&self, client: &WsClient, attempt: &Prepared) -> Result<bool, ChainError> {
         let unsigned = &attempt.transaction.unsigned;
-        let view = client.entry_proof(unsigned.sender.into(), None).await.map_err(failed)?;
-        let (account, state) = self.entry_of(client, &view, &account_key(&unsigned.sender)).await?;
+        let view = client
+            .entry_proof(unsigned.sender.into(), None)
+            .await
+            .map_err(failed)?;
+        let (account, state) = self
+            .entry_of(client, &view, &account_key(&unsigned.sender))
+            .await?;
         let account: Option<Account> = account.map(|account| decode(&account)).transpose()?;
-        if account.and_then(|account| account.nonce(unsigned.lane)).unwrap_or(0) <= unsigned.nonce {
+        if account
+            .and_then(|account| account.nonce(unsigned.lane))
+            .unwrap_or(0)
+            <= unsigned.nonce
+        {
             return Ok(state.time.0 > unsigned.valid_until_ms);
         }
         // The nonce is used. The blocks since the anchor show whether this attempt used it.
         let mut first = 1;
         if let Some(anchor) = &attempt.anchor {
-            let (light, _) = self.network.light_at(client, anchor.checkpoint.epoch.0).await?;
+            let (light, _) = self
+                .network
+                .light_at(client, anchor.checkpoint.epoch.0)
+                .await?;
             light.check(anchor, &wmall_rbft::Zip215)?;
             // Retired validators could sign an anchor beyond the end of their epoch, and hide later blocks.
-            let end = self.network.epochs().end_of(anchor.checkpoint.epoch.0).unwrap_or(u64::MAX);
+            let end = self
+                .network
+                .epochs()
+                .end_of(anchor.checkpoint.epoch.0)
+                .unwrap_or(u64::MAX);
             first = anchor.checkpoint.sequence.0.min(end).saturating_add(1);
         }
         is_absent(client, &unsigned.id(), first, &decode(&view.checkpoint.0)?).await
@@ -237,7 +279,10 @@ async fn is_absent(
     let mut hash = last.checkpoint.block;
     while height >= first {
         let count = PAGE.min(height - first + 1);
-        let blocks = client.blocks(height + 1 - count, count as u32).await.map_err(failed)?;
+        let blocks = client
+            .blocks(height + 1 - count, count as u32)
+            .await
+            .map_err(failed)?;
         if blocks.len() as u64 != count {
             return Err(ChainError::NotProven(
                 "the validator returned fewer final blocks than requested".into(),
@@ -247,7 +292,9 @@ async fn is_absent(
             let header: Header = decode(&block.header.0)?;
             let ids: Vec<Digest> = block.transactions.iter().map(|id| Digest(id.0)).collect();
             if header.hash() != hash || !header.lists(&ids) {
-                return Err(ChainError::NotProven(format!("block {height} does not match the checkpoint")));
+                return Err(ChainError::NotProven(format!(
+                    "block {height} does not match the checkpoint"
+                )));
             }
             if ids.contains(&Digest(id.0)) {
                 return Ok(false);
@@ -265,7 +312,10 @@ mod tests {
     #[test]
     fn the_cause_names_a_transaction_in_doubt() {
         let id = Hex([7; 32]);
-        let failed = SendError { error: ChainError::NotProven("why".into()), in_doubt: Some((id, 0)) };
+        let failed = SendError {
+            error: ChainError::NotProven("why".into()),
+            in_doubt: Some((id, 0)),
+        };
         assert!(failed.into_cause().to_string().contains(&id.to_string()));
     }
 

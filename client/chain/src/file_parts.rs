@@ -25,7 +25,10 @@ pub(crate) struct FileParts {
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> ChainError {
-    ChainError::Access { path: path.display().to_string(), why: error.to_string() }
+    ChainError::Access {
+        path: path.display().to_string(),
+        why: error.to_string(),
+    }
 }
 
 impl FileParts {
@@ -40,40 +43,67 @@ impl FileParts {
         let mut data = Vec::new();
         for _ in 0..count {
             data.clear();
-            (&file).take(PART as u64).read_to_end(&mut data).map_err(failed)?;
+            (&file)
+                .take(PART as u64)
+                .read_to_end(&mut data)
+                .map_err(failed)?;
             hasher.update(&data);
             hashes.push(blake3::hash(&data));
         }
         let topic = hasher.finalize().to_hex().to_string();
         let bytes = hasher.count();
-        let this =
-            Self { file, path: path.into(), modified: metadata.modified().ok(), hashes, topic, bytes, count };
+        let this = Self {
+            file,
+            path: path.into(),
+            modified: metadata.modified().ok(),
+            hashes,
+            topic,
+            bytes,
+            count,
+        };
         this.check_unchanged()?;
         Ok(this)
     }
 
     /// Fails if the file's size or modification time differs from when it was opened.
     pub(crate) fn check_unchanged(&self) -> Result<(), ChainError> {
-        let now = self.file.metadata().map_err(|error| unreadable(&self.path, &error))?;
+        let now = self
+            .file
+            .metadata()
+            .map_err(|error| unreadable(&self.path, &error))?;
         let is_same = now.len() == self.bytes && now.modified().ok() == self.modified;
-        if is_same { Ok(()) } else { Err(ChainError::changed(&self.path)) }
+        if is_same {
+            Ok(())
+        } else {
+            Err(ChainError::changed(&self.path))
+        }
     }
 
     /// Returns the record data of a part. Fails rather than return bytes that do not belong to the topic.
     pub(crate) fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
         let at = u64::from(number) * PART as u64;
         let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();
-        data.resize(8 + self.bytes.saturating_sub(at).min(PART as u64) as usize, 0);
+        data.resize(
+            8 + self.bytes.saturating_sub(at).min(PART as u64) as usize,
+            0,
+        );
         match self.file.read_exact_at(&mut data[8..], at) {
-            Ok(()) if self.hashes.get(number as usize) == Some(&blake3::hash(&data[8..])) => Ok(data),
-            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(unreadable(&self.path, &error)),
+            Ok(()) if self.hashes.get(number as usize) == Some(&blake3::hash(&data[8..])) => {
+                Ok(data)
+            }
+            Err(error) if error.kind() != ErrorKind::UnexpectedEof => {
+                Err(unreadable(&self.path, &error))
+            }
             _ => Err(ChainError::changed(&self.path)),
         }
     }
 
     /// Returns the part number if `data` is one of this file's parts.
     pub(crate) fn number_of(&self, data: &[u8]) -> Result<Option<u32>, ChainError> {
-        let number = data.first_chunk().map(|bytes| u32::from_le_bytes(*bytes)).filter(|n| *n < self.count);
+        let number = data
+            .first_chunk()
+            .map(|bytes| u32::from_le_bytes(*bytes))
+            .filter(|n| *n < self.count);
         Ok(match number {
             Some(number) if self.part(number)? == data => Some(number),
             _ => None,
@@ -90,7 +120,10 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, vec![1; PART + 10]).unwrap();
         let parts = FileParts::open(file.path()).unwrap();
-        assert_eq!(parts.topic, blake3::hash(&vec![1; PART + 10]).to_hex().as_str());
+        assert_eq!(
+            parts.topic,
+            blake3::hash(&vec![1; PART + 10]).to_hex().as_str()
+        );
         assert_eq!((parts.count, parts.part(1).unwrap().len()), (2, 18));
         file.as_file().write_all_at(&[2], 5).unwrap();
         assert!(parts.part(0).unwrap_err().is_changed());

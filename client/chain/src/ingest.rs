@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use jsonrpsee_ws_client::WsClient;
 use schemars::JsonSchema;
-use wmall_chain_api::{Bytes, ChainApiClient, Hex, HistoryView, KeyFile, PlaceView, Stage, Subject};
+use wmall_chain_api::{
+    Bytes, ChainApiClient, Hex, HistoryView, KeyFile, PlaceView, Stage, Subject,
+};
 use wmall_chain_runtime::records::Record;
 use wmall_client_light::{ChainError, failed};
 use wmall_client_store::Progress;
@@ -61,7 +63,10 @@ impl FileParts {
             for entry in page.entries.iter().filter(|entry| entry.code == 0) {
                 let transaction: Transaction = decode(&entry.transaction.0)?;
                 let record = Record::of(&transaction.unsigned.body);
-                if let Some(number) = record.map(|record| self.number_of(&record.data)).transpose()?.flatten()
+                if let Some(number) = record
+                    .map(|record| self.number_of(&record.data))
+                    .transpose()?
+                    .flatten()
                 {
                     found.entry(number).or_insert(entry.place.height);
                 }
@@ -84,13 +89,21 @@ async fn indexed_page(
 ) -> Result<HistoryView, ChainError> {
     let mut lead = 0u64;
     loop {
-        let error = match client.history(Subject::Topic(topic.into()), from, limit).await {
+        let error = match client
+            .history(Subject::Topic(topic.into()), from, limit)
+            .await
+        {
             Ok(page) => return Ok(page),
             Err(error) => failed(error),
         };
         let first = client.status().await.map_err(failed)?.first_indexed;
-        let first = first.filter(|first| *first > from.height.max(1)).ok_or(error)?;
-        from = PlaceView { height: first.saturating_add(lead), index: 0 };
+        let first = first
+            .filter(|first| *first > from.height.max(1))
+            .ok_or(error)?;
+        from = PlaceView {
+            height: first.saturating_add(lead),
+            index: 0,
+        };
         // A full index prunes one block for each new block, so each retry starts further ahead.
         lead = lead.saturating_mul(2).max(1);
     }
@@ -99,8 +112,14 @@ async fn indexed_page(
 /// Waits until the transactions are final and appear in the validator's index, which may lag by a few blocks.
 async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<(), ChainError> {
     for id in ids {
-        let view = client.wait(id, Stage::Final, ROUND.as_millis() as u64).await.map_err(failed)?;
-        let block = PlaceView { height: view.height.unwrap_or(0), index: 0 };
+        let view = client
+            .wait(id, Stage::Final, ROUND.as_millis() as u64)
+            .await
+            .map_err(failed)?;
+        let block = PlaceView {
+            height: view.height.unwrap_or(0),
+            index: 0,
+        };
         while indexed_page(client, topic, block, 1).await?.next <= block {
             tokio::time::sleep(PAUSE).await;
         }
@@ -132,15 +151,30 @@ impl ChainClient {
         let mut moved = Instant::now();
         loop {
             let before = found.len();
-            from = parts.find(&*self.indexed(from).await?, from, &mut found).await?;
+            from = parts
+                .find(&*self.indexed(from).await?, from, &mut found)
+                .await?;
             parts.check_unchanged()?;
             progress(found.len() as u64 * PART as u64);
-            let missing: Vec<u32> = (0..parts.count).filter(|number| !found.contains_key(number)).collect();
+            let missing: Vec<u32> = (0..parts.count)
+                .filter(|number| !found.contains_key(number))
+                .collect();
             if missing.is_empty() {
                 let first = found.values().min().copied();
                 let last = found.values().max().copied();
-                let FileParts { topic, bytes, count, .. } = parts;
-                return Ok(IngestedFile { topic, bytes, parts: count, sent, blocks: first.zip(last) });
+                let FileParts {
+                    topic,
+                    bytes,
+                    count,
+                    ..
+                } = parts;
+                return Ok(IngestedFile {
+                    topic,
+                    bytes,
+                    parts: count,
+                    sent,
+                    blocks: first.zip(last),
+                });
             }
             if found.len() > before {
                 moved = Instant::now();
@@ -169,15 +203,21 @@ impl ChainClient {
         let mut known = BTreeMap::new();
         // Use the same validator to find and to prove the blocks: at another one they may not be final yet.
         let client = self.indexed(PlaceView::default()).await?;
-        parts.find(&client, PlaceView::default(), &mut known).await?;
+        parts
+            .find(&client, PlaceView::default(), &mut known)
+            .await?;
         let heights: BTreeSet<u64> = known.values().copied().collect();
         let mut proven = BTreeSet::new();
         let mut followed = None;
         for height in &heights {
-            let found = self.network.proven_block(&client, *height, &mut followed).await?;
+            let found = self
+                .network
+                .proven_block(&client, *height, &mut followed)
+                .await?;
             for batch in &found.block.batches {
                 for transaction in read_batch(&batch.payload)? {
-                    let record = Record::of(&transaction.unsigned.body).filter(|r| r.topic == parts.topic);
+                    let record =
+                        Record::of(&transaction.unsigned.body).filter(|r| r.topic == parts.topic);
                     if let Some(record) = record {
                         proven.extend(parts.number_of(&record.data)?);
                     }
@@ -193,7 +233,13 @@ impl ChainClient {
             return Err(ChainError::NotFound(why));
         }
         let blocks = heights.first().copied().zip(heights.last().copied());
-        Ok(IngestedFile { topic: parts.topic, bytes: parts.bytes, parts: parts.count, sent: 0, blocks })
+        Ok(IngestedFile {
+            topic: parts.topic,
+            bytes: parts.bytes,
+            parts: parts.count,
+            sent: 0,
+            blocks,
+        })
     }
 
     /// Submits one round of missing parts to a validator whose index covers `from`, and waits until it has
@@ -207,12 +253,22 @@ impl ChainClient {
     ) -> Result<(u32, Option<String>), ChainError> {
         let body = |number: u32| {
             let data = parts.part(number)?;
-            Ok::<_, ChainError>(Record { topic: parts.topic.clone(), data }.body())
+            Ok::<_, ChainError>(
+                Record {
+                    topic: parts.topic.clone(),
+                    data,
+                }
+                .body(),
+            )
         };
         // No part costs more than the first.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
         let client = self.indexed(from).await?;
-        let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
+        let nonces = client
+            .account(key.account().into(), None)
+            .await
+            .map_err(failed)?
+            .nonces;
         let until = chain_time(&client).await? + VALID_MS;
         let mut taken = 0;
         let mut last = Vec::new();
@@ -221,19 +277,40 @@ impl ChainClient {
             let mut transactions = Vec::new();
             for (ahead, number) in (0..).zip(numbers) {
                 let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0) + ahead;
-                let unsigned =
-                    Unsigned::new(&self.network.genesis.id(), key.account(), nonce, until, body(*number)?);
-                transactions.push(key.sign(Unsigned { lane, max_fee: fee, ..unsigned }));
+                let unsigned = Unsigned::new(
+                    &self.network.genesis.id(),
+                    key.account(),
+                    nonce,
+                    until,
+                    body(*number)?,
+                );
+                transactions.push(key.sign(Unsigned {
+                    lane,
+                    max_fee: fee,
+                    ..unsigned
+                }));
             }
-            let ids: Vec<Hex> = transactions.iter().map(|t| t.unsigned.id().into()).collect();
+            let ids: Vec<Hex> = transactions
+                .iter()
+                .map(|t| t.unsigned.id().into())
+                .collect();
             let mut answers = Vec::new();
             for some in transactions.chunks(PARTS_PER_CALL) {
-                let bytes = some.iter().map(|transaction| Bytes(encode(transaction))).collect();
+                let bytes = some
+                    .iter()
+                    .map(|transaction| Bytes(encode(transaction)))
+                    .collect();
                 answers.extend(client.submit(bytes).await.map_err(failed)?);
             }
-            let accepted = answers.iter().take_while(|answer| answer.refused.is_none()).count();
+            let accepted = answers
+                .iter()
+                .take_while(|answer| answer.refused.is_none())
+                .count();
             taken += accepted as u32;
-            refused = answers.into_iter().find_map(|answer| answer.refused).or(refused);
+            refused = answers
+                .into_iter()
+                .find_map(|answer| answer.refused)
+                .or(refused);
             last.extend(accepted.checked_sub(1).and_then(|at| ids.get(at)).copied());
         }
         if last.is_empty() {

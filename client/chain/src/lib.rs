@@ -55,6 +55,6 @@ pub use send::Acknowledged;
 pub use signing::Provable;
 pub use wmall_chain_base::{ChainAccess, ChainConfig};
 pub use wmall_client_light::{
-    CHAIN_CHECKS, CHAIN_PROMISES, ChainError, ChainLinks, ChainPromise, MAILBOX_FAILING, chain_health,
-    finding_codes, halt_of, harm_of_deletion, harm_of_membership, harm_of_stop,
+    CHAIN_CHECKS, CHAIN_PROMISES, ChainError, ChainLinks, ChainPromise, MAILBOX_FAILING,
+    chain_health, finding_codes, halt_of, harm_of_deletion, harm_of_membership, harm_of_stop,
 };

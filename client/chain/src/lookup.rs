@@ -9,7 +9,9 @@ use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_api::{ChainApiClient, Hex, LookupView, Stage, TransactionState};
 use wmall_client_light::{ChainError, QUICK_CALL_TIMEOUT, failed};
-use wmall_ledger::{FinalReceipt, Receipt, Transaction, TransactionId, prove_inclusion, read_batch};
+use wmall_ledger::{
+    FinalReceipt, Receipt, Transaction, TransactionId, prove_inclusion, read_batch,
+};
 use wmall_proto::Address;
 
 use crate::ChainClient;
@@ -53,14 +55,23 @@ async fn lookup(client: &WsClient, id: Hex) -> Result<LookupView, ChainError> {
         Err(CallError::Call(error)) if error.code() == METHOD_NOT_FOUND_CODE => {}
         response => return response.map_err(failed),
     }
-    let state = match client.transaction(id).await.map(|view| view.stage).map_err(failed) {
+    let state = match client
+        .transaction(id)
+        .await
+        .map(|view| view.stage)
+        .map_err(failed)
+    {
         Ok(Stage::Final) => TransactionState::Final,
         Ok(Stage::Ordered) => TransactionState::Ordered,
         Ok(Stage::Pending | Stage::Stored) => TransactionState::Pending,
         Err(ChainError::NotFound(_)) => TransactionState::Unknown,
         Err(error) => return Err(error),
     };
-    Ok(LookupView { state, reason: None, valid_until_ms: None })
+    Ok(LookupView {
+        state,
+        reason: None,
+        valid_until_ms: None,
+    })
 }
 
 impl ChainClient {
@@ -75,7 +86,10 @@ impl ChainClient {
         for validator in &self.network.validators {
             responses.push(async move {
                 let response = async {
-                    let (client, status) = self.network.dial_witness(validator, QUICK_CALL_TIMEOUT).await?;
+                    let (client, status) = self
+                        .network
+                        .dial_witness(validator, QUICK_CALL_TIMEOUT)
+                        .await?;
                     Ok::<_, ChainError>((status, self.status_at(&client, id).await?))
                 };
                 (validator, response.await)
@@ -103,31 +117,52 @@ impl ChainClient {
         }
         let best = best.ok_or(error)?;
         if rank(best.state) < rank(TransactionState::Pending) && !witnesses.suffice() {
-            let why = best.reason.map_or_else(String::new, |why| format!(" ({why})"));
-            return Err(witnesses
-                .confirm(ChainError::NotFound(format!("no responding node has transaction {id}{why}"))));
+            let why = best
+                .reason
+                .map_or_else(String::new, |why| format!(" ({why})"));
+            return Err(witnesses.confirm(ChainError::NotFound(format!(
+                "no responding node has transaction {id}{why}"
+            ))));
         }
-        Ok(TransactionStatus { unreachable, ..best })
+        Ok(TransactionStatus {
+            unreachable,
+            ..best
+        })
     }
 
     async fn status_at(&self, client: &WsClient, id: Hex) -> Result<TransactionStatus, ChainError> {
-        let LookupView { mut state, reason, valid_until_ms } = lookup(client, id).await?;
+        let LookupView {
+            mut state,
+            reason,
+            valid_until_ms,
+        } = lookup(client, id).await?;
         let mut height = None;
         let mut receipt = None;
         let mut transaction = None;
         if state == TransactionState::Ordered
             && let Ok(proof) = client.order_proof(id).await
         {
-            height = Some(self.check_ordered(client, &TransactionId(id.0), &proof).await?);
+            height = Some(
+                self.check_ordered(client, &TransactionId(id.0), &proof)
+                    .await?,
+            );
         } else if matches!(state, TransactionState::Ordered | TransactionState::Final) {
             state = TransactionState::Pending;
             let view = client.transaction(id).await.map_err(failed)?;
             if let Some(proof) = view.proof {
-                let read = view.transaction.map(|bytes| Transaction::read(&bytes.0)).transpose()?;
-                transaction = read.filter(|(_, found)| found.0 == id.0).map(|(transaction, _)| transaction);
+                let read = view
+                    .transaction
+                    .map(|bytes| Transaction::read(&bytes.0))
+                    .transpose()?;
+                transaction = read
+                    .filter(|(_, found)| found.0 == id.0)
+                    .map(|(transaction, _)| transaction);
                 let proven = self.check_receipt(client, id, &proof).await?;
-                (state, height, receipt) =
-                    (TransactionState::Final, Some(proven.header.sequence.0), Some(proven));
+                (state, height, receipt) = (
+                    TransactionState::Final,
+                    Some(proven.header.sequence.0),
+                    Some(proven),
+                );
             }
         }
         Ok(TransactionStatus {
@@ -152,7 +187,14 @@ impl ChainClient {
         id: Hex,
         height: u64,
     ) -> Result<(FinalReceipt, Option<Transaction>), ChainError> {
-        let (FinalBlock { mut block, path: in_history, checkpoint }, _) = match self.export(height).await {
+        let (
+            FinalBlock {
+                mut block,
+                path: in_history,
+                checkpoint,
+            },
+            _,
+        ) = match self.export(height).await {
             // Only an auditor's token gets whole blocks.
             Err(refused @ ChainError::Refused(_)) => {
                 let status = self.transaction_status(id).await?;
@@ -161,15 +203,31 @@ impl ChainClient {
             exported => exported?,
         };
         let missing = || ChainError::NotFound(format!("block {height} has no transaction {id}"));
-        let index = block.receipts.iter().position(|receipt| receipt.id.0 == id.0).ok_or_else(missing)?;
+        let index = block
+            .receipts
+            .iter()
+            .position(|receipt| receipt.id.0 == id.0)
+            .ok_or_else(missing)?;
         let hashes: Vec<_> = block.receipts.iter().map(Receipt::hash).collect();
         let in_block = prove_inclusion(&hashes, index).ok_or_else(missing)?;
-        let all = block.batches.iter().flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
-        let transaction = all.into_iter().find(|transaction| transaction.unsigned.id().0 == id.0);
+        let all = block
+            .batches
+            .iter()
+            .flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
+        let transaction = all
+            .into_iter()
+            .find(|transaction| transaction.unsigned.id().0 == id.0);
         let receipt = block.receipts.swap_remove(index);
         let header = block.header;
         Ok((
-            FinalReceipt { receipt, index: index as u32, in_block, header, in_history, checkpoint },
+            FinalReceipt {
+                receipt,
+                index: index as u32,
+                in_block,
+                header,
+                in_history,
+                checkpoint,
+            },
             transaction,
         ))
     }

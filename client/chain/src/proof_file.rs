@@ -13,12 +13,14 @@ use wmall_chain_runtime::members::{MEMBERS, Member};
 use wmall_chain_runtime::points::{PROGRAMS, Program};
 use wmall_chain_runtime::private::{PrivateRecord, RECORDS, record_position};
 use wmall_chain_runtime::reserve::{BASKET, GATEWAYS, Gateway, Listing};
-use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
+use wmall_chain_runtime::settlement::{
+    DEPOSITS, Deposit, STATEMENTS, Statement, statement_position,
+};
 use wmall_client_light::{ChainError, Connection, Network, failed};
 use wmall_ledger::{
-    ASSET_TERMS, AccountId, Asset, AssetId, AssetTerms, CertifiedCheckpoint, FinalReceipt, Genesis, Header,
-    Holding, Key, KeyProof, LightClient, Position, Transaction, TransactionId, asset_key, decode, encode,
-    holding_key,
+    ASSET_TERMS, AccountId, Asset, AssetId, AssetTerms, CertifiedCheckpoint, FinalReceipt, Genesis,
+    Header, Holding, Key, KeyProof, LightClient, Position, Transaction, TransactionId, asset_key,
+    decode, encode, holding_key,
 };
 use wmall_rbft::{Digest, Zip215};
 
@@ -95,14 +97,16 @@ impl Claim {
             Self::Points { merchant } => (PROGRAMS.key(&merchant), show::<Program>),
             Self::Rate { merchant } => (RATES.key(&merchant), show::<Rate>),
             Self::Deposit { member } => (DEPOSITS.key(&Position(member.into())), show::<Deposit>),
-            Self::Statement { member, period } => {
-                (STATEMENTS.key(&statement_position(member, period)), show::<Statement>)
-            }
+            Self::Statement { member, period } => (
+                STATEMENTS.key(&statement_position(member, period)),
+                show::<Statement>,
+            ),
             Self::Gateway { member } => (GATEWAYS.key(&Position(member.into())), show::<Gateway>),
             Self::Listing { asset } => (BASKET.key(&Position(asset.0.into())), show::<Listing>),
-            Self::PrivateRecord { collection, id } => {
-                (RECORDS.key(&record_position(collection, &id)), show::<PrivateRecord>)
-            }
+            Self::PrivateRecord { collection, id } => (
+                RECORDS.key(&record_position(collection, &id)),
+                show::<PrivateRecord>,
+            ),
             Self::Grants => (GRANTS.key(&()), show::<Vec<Grant>>),
             Self::Income => (INCOME_TOTALS.key(&()), show::<Income>),
             Self::Election => (ELECTION.key(&()), show::<Election>),
@@ -148,28 +152,59 @@ impl Evidence {
                 let hash = Hex::from(header.hash());
                 let parent = Hex::from(header.parent);
                 let value = json!({ "hash": hash, "parent": parent, "transactions": header.count });
-                (Claim::Block { height: header.sequence.0 }, (header.sequence, header.time), value)
+                (
+                    Claim::Block {
+                        height: header.sequence.0,
+                    },
+                    (header.sequence, header.time),
+                    value,
+                )
             }
             Self::Receipt(proof, transaction) => {
                 light.check_receipt(proof, &Zip215)?;
-                let FinalReceipt { receipt, header, .. } = &**proof;
-                if transaction.as_ref().is_some_and(|transaction| transaction.unsigned.id() != receipt.id) {
+                let FinalReceipt {
+                    receipt, header, ..
+                } = &**proof;
+                if transaction
+                    .as_ref()
+                    .is_some_and(|transaction| transaction.unsigned.id() != receipt.id)
+                {
                     return Err(invalid("the transaction is not that of the receipt"));
                 }
                 // The id does not cover the signatures, so they are not proven.
-                let signed = transaction.clone().map(|found| Transaction { signatures: Vec::new(), ..found });
+                let signed = transaction.clone().map(|found| Transaction {
+                    signatures: Vec::new(),
+                    ..found
+                });
                 let value = json!(DecodedView::new(signed.as_ref(), receipt));
-                (Claim::Transaction { id: receipt.id }, (header.sequence, header.time), value)
+                (
+                    Claim::Transaction { id: receipt.id },
+                    (header.sequence, header.time),
+                    value,
+                )
             }
             Self::State(claim, proof, certified) => {
                 light.check(certified, &Zip215)?;
-                let (key, show) = claim.entry().ok_or_else(|| invalid("the claim is not about the state"))?;
+                let (key, show) = claim
+                    .entry()
+                    .ok_or_else(|| invalid("the claim is not about the state"))?;
                 let checkpoint = &certified.checkpoint;
-                let value = proof.verify(&checkpoint.state, &key).map_err(|why| invalid(&why.to_string()))?;
-                (*claim, (checkpoint.sequence, checkpoint.time), value.map_or(Ok(Value::Null), show)?)
+                let value = proof
+                    .verify(&checkpoint.state, &key)
+                    .map_err(|why| invalid(&why.to_string()))?;
+                (
+                    *claim,
+                    (checkpoint.sequence, checkpoint.time),
+                    value.map_or(Ok(Value::Null), show)?,
+                )
             }
         };
-        Ok(Proven { claim, height: height.0, time_ms: time.0, value })
+        Ok(Proven {
+            claim,
+            height: height.0,
+            time_ms: time.0,
+            value,
+        })
     }
 }
 
@@ -179,8 +214,9 @@ impl Evidence {
 ///
 /// [`ChainError::NotProven`] if the file is malformed, or if any claim does not hold for this genesis.
 pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, ChainError> {
-    let body =
-        file.strip_prefix(MAGIC).ok_or_else(|| ChainError::NotProven("this is not a proof file".into()))?;
+    let body = file
+        .strip_prefix(MAGIC)
+        .ok_or_else(|| ChainError::NotProven("this is not a proof file".into()))?;
     let (ends, mut all): (Vec<CertifiedCheckpoint>, Vec<Evidence>) = decode(body)?;
     if all.is_empty() {
         return Err(ChainError::NotProven("the file has no claims".into()));
@@ -199,23 +235,38 @@ pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, 
     all.iter().map(verify).collect()
 }
 
-async fn evidence(network: &Network, client: &WsClient, claim: Claim) -> Result<Evidence, ChainError> {
+async fn evidence(
+    network: &Network,
+    client: &WsClient,
+    claim: Claim,
+) -> Result<Evidence, ChainError> {
     if let Claim::Block { height } = claim {
         let found = network.fetch_block(client, height).await?;
-        return Ok(Evidence::Block(found.block.header, found.path, found.checkpoint));
+        return Ok(Evidence::Block(
+            found.block.header,
+            found.path,
+            found.checkpoint,
+        ));
     }
     if let Claim::Transaction { id } = claim {
         let view = client.transaction(id.into()).await.map_err(failed)?;
-        let proof =
-            view.proof.ok_or_else(|| ChainError::NotFound(format!("transaction {id} is not final yet")))?;
+        let proof = view
+            .proof
+            .ok_or_else(|| ChainError::NotFound(format!("transaction {id} is not final yet")))?;
         return Ok(Evidence::Receipt(
             decode(&proof.0)?,
             view.transaction.map(|bytes| decode(&bytes.0)).transpose()?,
         ));
     }
-    let view =
-        client.state_proof(Hex(claim.entry().map_or([0; 32], |(key, _)| key))).await.map_err(failed)?;
-    Ok(Evidence::State(claim, decode(&view.proof.0)?, decode(&view.checkpoint.0)?))
+    let view = client
+        .state_proof(Hex(claim.entry().map_or([0; 32], |(key, _)| key)))
+        .await
+        .map_err(failed)?;
+    Ok(Evidence::State(
+        claim,
+        decode(&view.proof.0)?,
+        decode(&view.checkpoint.0)?,
+    ))
 }
 
 impl ChainClient {
@@ -230,7 +281,10 @@ impl ChainClient {
             for claim in claims {
                 all.push(evidence(&self.network, &client, *claim).await?);
             }
-            let epoch = all.iter().map(|evidence| evidence.checkpoint().checkpoint.epoch.0).max();
+            let epoch = all
+                .iter()
+                .map(|evidence| evidence.checkpoint().checkpoint.epoch.0)
+                .max();
             let (_, ends) = self.network.light_at(&client, epoch.unwrap_or(0)).await?;
             let file = [MAGIC, &encode(&(ends, all))].concat();
             verify_proof_file(&file, &self.network.genesis).map(|_| file)

@@ -26,7 +26,8 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn protection(&self, account: &AccountId) -> Result<Protection, ChainError> {
-        self.query_as("recovery", json!({ "protection": account })).await
+        self.query_as("recovery", json!({ "protection": account }))
+            .await
     }
 
     /// Returns what is left of an account's allowance, or `None` if it needs none. The result has no proof.
@@ -35,14 +36,22 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn allowance(&self, account: &AccountId) -> Result<Option<u64>, ChainError> {
-        self.query_as("members", json!({ "allowance": account })).await
+        self.query_as("members", json!({ "allowance": account }))
+            .await
     }
 
     /// Returns an account's keys, with a proof if the token may see the account.
     pub(crate) async fn signers(&self, account: &AccountId) -> Result<Option<Signers>, ChainError> {
         match self.entry(self.nearest().await?, account, None).await {
-            Err(ChainError::Refused(_)) => self.query_as("recovery", json!({ "signers": account })).await,
-            proven => Ok(proven?.0.map(|bytes| decode::<Account>(&bytes)).transpose()?.map(Into::into)),
+            Err(ChainError::Refused(_)) => {
+                self.query_as("recovery", json!({ "signers": account }))
+                    .await
+            }
+            proven => Ok(proven?
+                .0
+                .map(|bytes| decode::<Account>(&bytes))
+                .transpose()?
+                .map(Into::into)),
         }
     }
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::members::{Right, Role};
-use wmall_chain_runtime::{Modules, Sections, explain, launch, members, points, reserve, settlement};
+use wmall_chain_runtime::{
+    Modules, Sections, explain, launch, members, points, reserve, settlement,
+};
 use wmall_client_light::ChainError;
 use wmall_ledger::{
-    AccountId, Block, Body, Council, FirstValidator, Genesis, Key, NEWEST_PROTOCOL, Parameters, Reader,
-    Receipt, Transaction, Unsigned, Writes, council, execute, simulate,
+    AccountId, Block, Body, Council, FirstValidator, Genesis, Key, NEWEST_PROTOCOL, Parameters,
+    Reader, Receipt, Transaction, Unsigned, Writes, council, execute, simulate,
 };
 use wmall_rbft::{ChainId, Epoch, Sequence, Time};
 
@@ -46,16 +48,28 @@ impl Sandbox {
             parameters: Parameters::default(),
             time: START,
             validators: (1..=4).map(validator).collect(),
-            council: Council { keys: vec![operator.public()], threshold: 1 },
+            council: Council {
+                keys: vec![operator.public()],
+                threshold: 1,
+            },
             assets: Vec::new(),
             predecessor: None,
             archive: None,
         };
-        let mut this = Self { chain: genesis.id(), state: BTreeMap::new(), height: 0, time: START, operator };
+        let mut this = Self {
+            chain: genesis.id(),
+            state: BTreeMap::new(),
+            height: 0,
+            time: START,
+            operator,
+        };
         this.apply(launch(&genesis, &Sections::new(), &this.state).map_err(broken)?);
         this.run(
             &this.operator.for_account(council()),
-            reserve::Act::Open { symbol: "POINT".into() }.body(),
+            reserve::Act::Open {
+                symbol: "POINT".into(),
+            }
+            .body(),
         )?;
         this.admit(this.operator.account(), "gateway", Role::Gateway)?;
         Ok(this)
@@ -86,14 +100,24 @@ impl Sandbox {
     }
 
     fn admit(&mut self, account: AccountId, name: &str, role: Role) -> Result<Receipt, PlanError> {
-        let admit = members::Act::Admit { account, name: name.into(), roles: vec![role], deposit: FUNDS };
+        let admit = members::Act::Admit {
+            account,
+            name: name.into(),
+            roles: vec![role],
+            deposit: FUNDS,
+        };
         self.run(&self.operator.for_account(council()), admit.body())
     }
 
     fn fund(&mut self, to: AccountId, purpose: &str) -> Result<Receipt, PlanError> {
         self.run(
             &self.operator.clone(),
-            reserve::Act::Attest { to, units: FUNDS, reference: format!("{purpose} {to}") }.body(),
+            reserve::Act::Attest {
+                to,
+                units: FUNDS,
+                reference: format!("{purpose} {to}"),
+            }
+            .body(),
         )
     }
 
@@ -104,7 +128,12 @@ impl Sandbox {
     }
 
     /// Admits a merchant that has `till` on its staff. Its points have no decimals, and its name in capitals as their symbol.
-    pub fn merchant(&mut self, name: &str, till: AccountId, daily_limit: u64) -> Result<(), PlanError> {
+    pub fn merchant(
+        &mut self,
+        name: &str,
+        till: AccountId,
+        daily_limit: u64,
+    ) -> Result<(), PlanError> {
         let key = self.account(name)?;
         let merchant = key.account();
         self.admit(merchant, name, Role::Merchant)?;
@@ -117,22 +146,49 @@ impl Sandbox {
                 fingerprint: [0; 32],
             }
             .body(),
-            settlement::Act::Deposit { merchant, units: FUNDS, reference: String::new() }.body(),
-            members::Act::Delegate { account: till, right: Right::Till, daily_limit }.body(),
+            settlement::Act::Deposit {
+                merchant,
+                units: FUNDS,
+                reference: String::new(),
+            }
+            .body(),
+            members::Act::Delegate {
+                account: till,
+                right: Right::Till,
+                daily_limit,
+            }
+            .body(),
         ];
-        steps.into_iter().try_for_each(|body| self.run(&key, body).map(drop))
+        steps
+            .into_iter()
+            .try_for_each(|body| self.run(&key, body).map(drop))
     }
 
     /// Runs an action in its own block. One that fails returns [`PlanError::Rejected`].
     pub fn run(&mut self, key: &KeyFile, body: Body) -> Result<Receipt, PlanError> {
-        let nonce =
-            self.state().account(&key.account()).map_err(broken)?.and_then(|account| account.nonce(0));
-        let transaction =
-            key.sign(Unsigned::new(&self.chain, key.account(), nonce.unwrap_or(0), self.time.0, body));
-        let simulated = simulate(&Modules, &self.state, &transaction, (Sequence(self.height + 1), self.time))
-            .map_err(broken)?;
+        let nonce = self
+            .state()
+            .account(&key.account())
+            .map_err(broken)?
+            .and_then(|account| account.nonce(0));
+        let transaction = key.sign(Unsigned::new(
+            &self.chain,
+            key.account(),
+            nonce.unwrap_or(0),
+            self.time.0,
+            body,
+        ));
+        let simulated = simulate(
+            &Modules,
+            &self.state,
+            &transaction,
+            (Sequence(self.height + 1), self.time),
+        )
+        .map_err(broken)?;
         match simulated.outcome.map_err(broken)? {
-            Receipt { code: code @ 1.., .. } => Err(PlanError::Rejected(Rejection {
+            Receipt {
+                code: code @ 1.., ..
+            } => Err(PlanError::Rejected(Rejection {
                 reason: simulated.reason.unwrap_or_else(|| explain(code)),
                 ..Rejection::of(code)
             })),

@@ -8,7 +8,9 @@ use jsonrpsee_ws_client::WsClient;
 use tokio::time::timeout;
 use wmall_chain_api::{Bytes, ChainApiClient, Hex, RefusalCode, Stage, StatusView};
 use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
-use wmall_ledger::{AccountId, FinalReceipt, OrderedTransaction, Transaction, TransactionId, decode, encode};
+use wmall_ledger::{
+    AccountId, FinalReceipt, OrderedTransaction, Transaction, TransactionId, decode, encode,
+};
 use wmall_proto::Address;
 use wmall_rbft::Zip215;
 
@@ -63,14 +65,17 @@ enum Failed {
 
 /// Submits a transaction to one validator.
 async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
-    let answers = match timeout(QUICK_CALL_TIMEOUT, client.submit(vec![transaction.clone()])).await {
+    let answers = match timeout(QUICK_CALL_TIMEOUT, client.submit(vec![transaction.clone()])).await
+    {
         Ok(Ok(answers)) => answers,
         Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
         // Perhaps only the response was lost. A user who is told that it failed would sign again and pay
         // twice.
         Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
     };
-    let Some(answer) = answers.into_iter().next() else { return Err(Failed::Taken) };
+    let Some(answer) = answers.into_iter().next() else {
+        return Err(Failed::Taken);
+    };
     match (answer.refused, answer.retry_after_ms) {
         (None, _) => Ok(()),
         (Some(why), None) => Err(Failed::Refused(why, answer.code)),
@@ -81,7 +86,9 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
 impl ChainClient {
     /// Returns the index of an account's home validator, which receives its transactions first, or of its substitute.
     pub(crate) async fn home(&self, account: &AccountId) -> usize {
-        self.network.home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1)).await
+        self.network
+            .home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1))
+            .await
     }
 
     /// Sends a signed transaction, waits until it is final, and returns the proven receipt. The transaction
@@ -91,7 +98,9 @@ impl ChainClient {
     ///
     /// Fails like [`Self::send_until`].
     pub async fn send(&self, transaction: &Transaction) -> Result<FinalReceipt, ChainError> {
-        self.send_until(transaction, Stage::Final).await?.into_final()
+        self.send_until(transaction, Stage::Final)
+            .await?
+            .into_final()
     }
 
     /// Sends a signed transaction, and waits for proof that it is [`Stage::Ordered`] or [`Stage::Final`].
@@ -109,7 +118,9 @@ impl ChainClient {
         transaction: &Transaction,
         until: Stage,
     ) -> Result<Acknowledged, ChainError> {
-        Ok(self.send_before(transaction, until, Instant::now() + self.network.timeout).await?)
+        Ok(self
+            .send_before(transaction, until, Instant::now() + self.network.timeout)
+            .await?)
     }
 
     pub(crate) async fn send_before(
@@ -133,7 +144,14 @@ impl ChainClient {
         let mut is_any_busy = false;
         let mut busy = None;
         let mut waits = 0;
-        for (tries, validator) in self.network.validators.iter().cycle().skip(home).enumerate() {
+        for (tries, validator) in self
+            .network
+            .validators
+            .iter()
+            .cycle()
+            .skip(home)
+            .enumerate()
+        {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_round_over = tries > 0 && tries % count == 0;
             // Once any validator has accepted the transaction, it may become final even if the others have
@@ -197,17 +215,26 @@ impl ChainClient {
     ) -> Result<(Connection, StatusView), ChainError> {
         let count = self.network.validators.len();
         // Give the last validator of a round more time, because all of them may be slow.
-        let limit = if (tries + 1).is_multiple_of(count) { patience } else { QUICK_CALL_TIMEOUT };
+        let limit = if (tries + 1).is_multiple_of(count) {
+            patience
+        } else {
+            QUICK_CALL_TIMEOUT
+        };
         let (client, status) = self.network.dial_witness(validator, limit).await?;
         // The first round skips lagging validators, which would check against stale state. It also skips followers
         // while other nodes remain, since a node that has just lost its seat can no longer relay.
         if tries < count && status.is_behind() || tries + 1 < count && status.seat.is_none() {
-            let why =
-                if status.is_behind() { "is lagging behind the other validators" } else { "has no seat" };
+            let why = if status.is_behind() {
+                "is lagging behind the other validators"
+            } else {
+                "has no seat"
+            };
             return Err(ChainError::Refused(format!("{validator} {why}")));
         }
         if tries + 1 < count && status.is_cut_off() {
-            return Err(ChainError::Refused(format!("{validator} reaches too few other validators")));
+            return Err(ChainError::Refused(format!(
+                "{validator} reaches too few other validators"
+            )));
         }
         Ok((client, status))
     }
@@ -223,8 +250,11 @@ impl ChainClient {
     ) -> Result<Acknowledged, Failed> {
         submit(client, transaction).await?;
         // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
-        let proven =
-            timeout(patience + QUICK_CALL_TIMEOUT, self.await_proof(client, id, until, patience)).await;
+        let proven = timeout(
+            patience + QUICK_CALL_TIMEOUT,
+            self.await_proof(client, id, until, patience),
+        )
+        .await;
         proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
     }
 
@@ -243,14 +273,23 @@ impl ChainClient {
             // There is no order proof once the transaction is final. Fall through to the receipt in that
             // case.
             if let Ok(proof) = client.order_proof(named).await {
-                return self.check_ordered(client, id, &proof).await.map(Acknowledged::Ordered);
+                return self
+                    .check_ordered(client, id, &proof)
+                    .await
+                    .map(Acknowledged::Ordered);
             }
         }
-        let proof = client.wait(named, Stage::Final, patience).await.map_err(failed)?.proof;
+        let proof = client
+            .wait(named, Stage::Final, patience)
+            .await
+            .map_err(failed)?
+            .proof;
         let proof = proof.ok_or_else(|| {
             ChainError::NotProven("the final transaction was returned without a proof".into())
         })?;
-        Ok(Acknowledged::Final(Box::new(self.check_receipt(client, named, &proof).await?)))
+        Ok(Acknowledged::Final(Box::new(
+            self.check_receipt(client, named, &proof).await?,
+        )))
     }
 
     /// Verifies the proof that a transaction is ordered, and returns the height of its block.
@@ -263,7 +302,9 @@ impl ChainClient {
         let found: OrderedTransaction = decode(&proof.0)?;
         let epoch = found.block.proposal.epoch.0;
         if epoch < self.network.epochs().current() {
-            return Err(ChainError::NotProven(format!("epoch {epoch} is known to have ended")));
+            return Err(ChainError::NotProven(format!(
+                "epoch {epoch} is known to have ended"
+            )));
         }
         let (light, _) = self.network.light_at(client, epoch).await?;
         light.check_ordered(id, &found, &Zip215)?;

@@ -13,8 +13,8 @@ use wmall_base::{clock, random};
 use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
 use wmall_client_light::{ChainError, Connection, failed};
 use wmall_ledger::{
-    Account, AccountId, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council,
-    decode, encode,
+    Account, AccountId, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned,
+    council, decode, encode,
 };
 use wmall_proofs::{Binding, ProofError};
 use wmall_rbft::PublicKey;
@@ -28,7 +28,10 @@ const SLOTS: u64 = 1 << 16;
 /// Permutes the 16-bit numbers, with a Feistel network.
 fn permute(key: &[u8; 32], number: u16) -> u16 {
     let round = |[left, right]: [u8; 2], round| {
-        [right, left ^ blake3::keyed_hash(key, &[round, right]).as_bytes()[0]]
+        [
+            right,
+            left ^ blake3::keyed_hash(key, &[round, right]).as_bytes()[0],
+        ]
     };
     u16::from_le_bytes((0..10).fold(number.to_le_bytes(), round))
 }
@@ -62,14 +65,19 @@ pub struct Provable {
 
 impl From<Body> for Provable {
     fn from(body: Body) -> Self {
-        Self { body, cosigner: None, prover: None }
+        Self {
+            body,
+            cosigner: None,
+            prover: None,
+        }
     }
 }
 
 impl Provable {
     fn prove(&self, unsigned: &mut Unsigned) -> Result<(), ChainError> {
-        let proven =
-            self.prover.as_ref().map_or(Ok(()), |prover| wmall_chain_runtime::add_proof(unsigned, &**prover));
+        let proven = self.prover.as_ref().map_or(Ok(()), |prover| {
+            wmall_chain_runtime::add_proof(unsigned, &**prover)
+        });
         proven.map_err(|why| ChainError::Refused(why.to_string()))
     }
 }
@@ -105,19 +113,39 @@ impl ChainClient {
     ) -> Result<Prepared, ChainError> {
         let request = |client: Connection| async move {
             let until = clock::now_ms() + VALID_MS;
-            let unsigned =
-                Unsigned::new(&self.network.genesis.id(), key.account(), 0, until, action.body.clone());
+            let unsigned = Unsigned::new(
+                &self.network.genesis.id(),
+                key.account(),
+                0,
+                until,
+                action.body.clone(),
+            );
             let sponsor = sponsor.filter(|sponsor| sponsor.account() != key.account());
-            let signers =
-                || [key].into_iter().chain(sponsor.filter(|sponsor| sponsor.public() != key.public()));
+            let signers = || {
+                [key]
+                    .into_iter()
+                    .chain(sponsor.filter(|sponsor| sponsor.public() != key.public()))
+            };
             let fee_payer = sponsor.map(KeyFile::account);
             let signatures = signers().count() as u8;
-            let unsigned = Unsigned { lane, fee_payer, signatures, ..unsigned };
+            let unsigned = Unsigned {
+                lane,
+                fee_payer,
+                signatures,
+                ..unsigned
+            };
             // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
-            let mut signatures: Vec<_> =
-                signers().map(|key| Signed { key: key.public(), signature: [0; 64] }).collect();
+            let mut signatures: Vec<_> = signers()
+                .map(|key| Signed {
+                    key: key.public(),
+                    signature: [0; 64],
+                })
+                .collect();
             signatures.sort_by_key(|signed| signed.key);
-            let mut transaction = Transaction { unsigned, signatures };
+            let mut transaction = Transaction {
+                unsigned,
+                signatures,
+            };
             // The estimate ignores the nonce and the expiry time, so all four calls share one round trip.
             let (anchor, time, account, estimate) = tokio::join!(
                 client.checkpoint(None),
@@ -127,14 +155,26 @@ impl ChainClient {
             );
             let anchor = anchor.ok().and_then(|bytes| decode(&bytes.0).ok());
             transaction.unsigned.valid_until_ms = unique_time(time? + VALID_MS);
-            transaction.unsigned.nonce =
-                account.map_err(failed)?.nonces.get(usize::from(lane)).copied().unwrap_or(0);
+            transaction.unsigned.nonce = account
+                .map_err(failed)?
+                .nonces
+                .get(usize::from(lane))
+                .copied()
+                .unwrap_or(0);
             transaction.unsigned.max_fee = estimate.map_err(failed)?.fee.saturating_mul(2);
             action.prove(&mut transaction.unsigned)?;
             signers().for_each(|key| key.add_to(&mut transaction));
-            Ok(Prepared { transaction, anchor })
+            Ok(Prepared {
+                transaction,
+                anchor,
+            })
         };
-        self.network.inquire(self.connect(self.home(&key.account()).await).await?, request).await
+        self.network
+            .inquire(
+                self.connect(self.home(&key.account()).await).await?,
+                request,
+            )
+            .await
     }
 
     /// Drafts an unsigned transaction for the council's account in nonce lane 0, stating how many signatures
@@ -158,12 +198,23 @@ impl ChainClient {
     pub async fn draft_in_lane(&self, body: Body, lane: u8) -> Result<Transaction, ChainError> {
         let (_, signatures) = self.council().await?;
         let client = self.nearest().await?;
-        let view = client.account(council().into(), None).await.map_err(failed)?;
+        let view = client
+            .account(council().into(), None)
+            .await
+            .map_err(failed)?;
         let nonce = view.nonces.get(usize::from(lane)).copied();
-        let nonce = nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
+        let nonce =
+            nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(&self.network.genesis.id(), council(), nonce, until, body);
-        Ok(Transaction { unsigned: Unsigned { signatures, lane, ..unsigned }, signatures: Vec::new() })
+        Ok(Transaction {
+            unsigned: Unsigned {
+                signatures,
+                lane,
+                ..unsigned
+            },
+            signatures: Vec::new(),
+        })
     }
 
     /// Drafts an unsigned transaction of `sender` that needs several signatures: those of the sender's keys, and for a swap
@@ -179,7 +230,15 @@ impl ChainClient {
         other: Option<AccountId>,
         body: Body,
     ) -> Result<Transaction, ChainError> {
-        self.draft_proven(sender, None, &Provable { cosigner: other, ..body.into() }).await
+        self.draft_proven(
+            sender,
+            None,
+            &Provable {
+                cosigner: other,
+                ..body.into()
+            },
+        )
+        .await
     }
 
     /// Like [`Self::draft_shared`], for an action that may need a proof. A `fee_payer` must sign too.
@@ -200,14 +259,25 @@ impl ChainClient {
         for account in std::collections::BTreeSet::from_iter(
             [sender]
                 .into_iter()
-                .chain(action.cosigner.or(wmall_chain_runtime::cosigner_of(&action.body)))
+                .chain(
+                    action
+                        .cosigner
+                        .or(wmall_chain_runtime::cosigner_of(&action.body)),
+                )
                 .chain(fee_payer),
         ) {
-            signatures += self.signers(&account).await?.map_or(1, |known| known.threshold);
+            signatures += self
+                .signers(&account)
+                .await?
+                .map_or(1, |known| known.threshold);
         }
         let client = self.nearest().await?;
         let fees = wmall_ledger::Parameters::from(&self.parameters().await?).fees;
-        let nonces = client.account(sender.into(), None).await.map_err(failed)?.nonces;
+        let nonces = client
+            .account(sender.into(), None)
+            .await
+            .map_err(failed)?
+            .nonces;
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(
             &self.network.genesis.id(),
@@ -216,18 +286,27 @@ impl ChainClient {
             until,
             action.body.clone(),
         );
-        let unsigned = Unsigned { fee_payer, ..unsigned };
+        let unsigned = Unsigned {
+            fee_payer,
+            ..unsigned
+        };
         // The other signers' keys may be unknown, so the fee cannot be simulated.
         let bytes = encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures);
         let fees = fees.with_proof(wmall_chain_runtime::surcharge(&action.body));
         let mut unsigned = Unsigned {
             signatures,
             lane: LANE,
-            max_fee: fees.with_proof(WORK_UNITS).fee(bytes, NEW_KEYS).saturating_mul(2),
+            max_fee: fees
+                .with_proof(WORK_UNITS)
+                .fee(bytes, NEW_KEYS)
+                .saturating_mul(2),
             ..unsigned
         };
         action.prove(&mut unsigned)?;
-        Ok(Transaction { unsigned, signatures: Vec::new() })
+        Ok(Transaction {
+            unsigned,
+            signatures: Vec::new(),
+        })
     }
 
     /// Returns the keys that may sign for an account, proven, or `None` if it has never sent a transaction.
@@ -246,7 +325,8 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if the chain has no council.
     pub async fn council(&self) -> Result<(Vec<PublicKey>, u8), ChainError> {
         let (account, _) = self.entry(self.nearest().await?, &council(), None).await?;
-        let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
+        let account =
+            account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
         let account: Account = decode(&account)?;
         let (keys, threshold) = account.keys();
         Ok((keys.to_vec(), threshold))
@@ -268,8 +348,21 @@ mod tests {
     #[test]
     fn expiry_times_differ_whether_the_clock_stands_or_moves_back() {
         let earliest = (0..20_000).map(|call: u64| 1_000_000 - call / 2);
-        let times: Vec<(u64, u64)> = earliest.map(|earliest| (earliest, unique_time(earliest))).collect();
-        assert!(times.iter().all(|(earliest, time)| (*earliest..earliest + SLOTS).contains(time)));
-        assert_eq!(times.iter().map(|(_, time)| time).collect::<BTreeSet<_>>().len(), times.len());
+        let times: Vec<(u64, u64)> = earliest
+            .map(|earliest| (earliest, unique_time(earliest)))
+            .collect();
+        assert!(
+            times
+                .iter()
+                .all(|(earliest, time)| (*earliest..earliest + SLOTS).contains(time))
+        );
+        assert_eq!(
+            times
+                .iter()
+                .map(|(_, time)| time)
+                .collect::<BTreeSet<_>>()
+                .len(),
+            times.len()
+        );
     }
 }

@@ -9,7 +9,9 @@ use wmall_chain_api::{ChainApiClient, EntryView, PlaceView, Subject};
 use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{Change, Served, Statement};
 use wmall_client_light::{ChainError, failed};
-use wmall_ledger::{AccountId, AssetId, Holding, Receipt, Transaction, TransactionId, decode, holding_key};
+use wmall_ledger::{
+    AccountId, AssetId, Holding, Receipt, Transaction, TransactionId, decode, holding_key,
+};
 use wmall_rbft::Time;
 
 use crate::ChainClient;
@@ -21,18 +23,35 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Decodes a holding. An asset that the account never held yields an empty one.
 fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
-    let nothing = Holding { asset, balance: 0, entries: 0, head: [0; 32] };
-    Ok(entry.map(|entry| decode(&entry)).transpose()?.unwrap_or(nothing))
+    let nothing = Holding {
+        asset,
+        balance: 0,
+        entries: 0,
+        head: [0; 32],
+    };
+    Ok(entry
+        .map(|entry| decode(&entry))
+        .transpose()?
+        .unwrap_or(nothing))
 }
 
 /// Decodes an entry of a history. An older validator sends no receipt, but then the chain has no events to need.
 fn served(entry: &EntryView) -> Result<Served, ChainError> {
-    let bare =
-        Receipt { id: TransactionId(entry.id.0), code: entry.code, fee: entry.fee, events: Vec::new() };
+    let bare = Receipt {
+        id: TransactionId(entry.id.0),
+        code: entry.code,
+        fee: entry.fee,
+        events: Vec::new(),
+    };
     Ok(Served {
         time: Time(entry.time_ms),
-        transaction: (!entry.transaction.0.is_empty()).then(|| decode(&entry.transaction.0)).transpose()?,
-        receipt: entry.receipt.as_ref().map_or(Ok(bare), |receipt| decode(&receipt.0))?,
+        transaction: (!entry.transaction.0.is_empty())
+            .then(|| decode(&entry.transaction.0))
+            .transpose()?,
+        receipt: entry
+            .receipt
+            .as_ref()
+            .map_or(Ok(bare), |receipt| decode(&receipt.0))?,
     })
 }
 
@@ -51,8 +70,13 @@ impl ChainClient {
     ) -> Result<(Vec<Change>, u64), ChainError> {
         let client = self.indexed(PlaceView::default()).await?;
         let begun = Instant::now();
-        let (now, state) =
-            self.entry(self.indexed(PlaceView::default()).await?, account, Some(asset)).await?;
+        let (now, state) = self
+            .entry(
+                self.indexed(PlaceView::default()).await?,
+                account,
+                Some(asset),
+            )
+            .await?;
         if self.network.genesis.predecessor.is_some() {
             let why = "statements are not available on this chain: they start at the genesis, but its accounts \
                  were inherited from a predecessor";
@@ -66,17 +90,28 @@ impl ChainClient {
         let protocol = client.status().await.map_err(failed)?.protocol;
         let scheduled = protocol.map(|_| Subject::Scheduled((*account).into()));
         let mut history = Vec::new();
-        for of in [Subject::Account((*account).into())].into_iter().chain(scheduled) {
+        for of in [Subject::Account((*account).into())]
+            .into_iter()
+            .chain(scheduled)
+        {
             let mut next = PlaceView::default();
             while next.height <= height {
-                let part = client.history(of.clone(), next, PAGE).await.map_err(failed)?;
+                let part = client
+                    .history(of.clone(), next, PAGE)
+                    .await
+                    .map_err(failed)?;
                 let is_behind = part.entries.is_empty() && part.next <= next;
-                for entry in part.entries.iter().filter(|entry| entry.place.height <= height) {
+                for entry in part
+                    .entries
+                    .iter()
+                    .filter(|entry| entry.place.height <= height)
+                {
                     let mut entry = served(entry)?;
                     // Records can be large, and only their fees matter.
                     if let Some(Transaction { unsigned, .. }) = &mut entry.transaction
                         && Record::of(&unsigned.body).is_some()
-                        && (entry.receipt.fee == 0 || entry.receipt.ledger_events().next().is_some())
+                        && (entry.receipt.fee == 0
+                            || entry.receipt.ledger_events().next().is_some())
                     {
                         unsigned.body.payload = Vec::new();
                     }
@@ -85,16 +120,22 @@ impl ChainClient {
                 next = part.next;
                 if is_behind {
                     if begun.elapsed() > self.network.timeout {
-                        let why =
-                            format!("timed out waiting for the validator's index to reach block {height}");
+                        let why = format!(
+                            "timed out waiting for the validator's index to reach block {height}"
+                        );
                         return Err(ChainError::Refused(why));
                     }
                     tokio::time::sleep(PAUSE).await;
                 }
             }
         }
-        statement.add_all(history).map_err(|e| ChainError::NotProven(e.to_string()))?;
+        statement
+            .add_all(history)
+            .map_err(|e| ChainError::NotProven(e.to_string()))?;
         let changes = statement.finish(time, &held(now, asset)?);
-        Ok((changes.map_err(|e| ChainError::NotProven(e.to_string()))?, height))
+        Ok((
+            changes.map_err(|e| ChainError::NotProven(e.to_string()))?,
+            height,
+        ))
     }
 }

@@ -9,8 +9,8 @@ use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_chain_runtime::payments::{REFERENCES, Referenced};
 use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
 use wmall_ledger::{
-    ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof, Position, SYMBOLS,
-    Table, TableKey, asset_key, decode,
+    ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof,
+    Position, SYMBOLS, Table, TableKey, asset_key, decode,
 };
 use wmall_proto::Address;
 
@@ -36,7 +36,11 @@ impl ChainClient {
 
     /// Reads a proven value. With `recheck`, an absent one is read again from the most advanced validator, because
     /// it may just have been written through another one.
-    async fn value<V: Decode<()>>(&self, key: &Key, recheck: bool) -> Result<Option<V>, ChainError> {
+    async fn value<V: Decode<()>>(
+        &self,
+        key: &Key,
+        recheck: bool,
+    ) -> Result<Option<V>, ChainError> {
         let request = |client: Connection| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             self.entry_of(&client, &view, key).await
@@ -47,16 +51,27 @@ impl ChainClient {
         };
         if value.is_none()
             && recheck
-            && let Some(newest) = self.newest_final().await.filter(|newest| *newest > state.height)
+            && let Some(newest) = self
+                .newest_final()
+                .await
+                .filter(|newest| *newest > state.height)
         {
-            value = self.network.inquire(self.network.final_up_to(newest).await?, request).await?.0;
+            value = self
+                .network
+                .inquire(self.network.final_up_to(newest).await?, request)
+                .await?
+                .0;
         }
         Ok(value.map(|value| decode(&value)).transpose()?)
     }
 
     /// Returns the highest final block that any validator reports.
     pub(crate) async fn newest_final(&self) -> Option<u64> {
-        self.statuses().await.into_iter().filter_map(|(_, status)| Some(status.ok()?.final_height)).max()
+        self.statuses()
+            .await
+            .into_iter()
+            .filter_map(|(_, status)| Some(status.ok()?.final_height))
+            .max()
     }
 
     pub(crate) async fn proven_entry(
@@ -73,10 +88,20 @@ impl ChainClient {
     pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
         let request = |client: Connection| async move { self.proven_entry(&client, key).await };
         let of = async |validator: &Address| -> Option<ProvenEntry> {
-            let (client, _) = self.network.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
-            tokio::time::timeout(QUICK_CALL_TIMEOUT, request(client)).await.ok()?.ok()
+            let (client, _) = self
+                .network
+                .dial_witness(validator, QUICK_CALL_TIMEOUT)
+                .await
+                .ok()?;
+            tokio::time::timeout(QUICK_CALL_TIMEOUT, request(client))
+                .await
+                .ok()?
+                .ok()
         };
-        let all = join_all(self.network.validators.iter().map(of)).await.into_iter().flatten();
+        let all = join_all(self.network.validators.iter().map(of))
+            .await
+            .into_iter()
+            .flatten();
         match all.max_by_key(|((certified, _), _)| certified.checkpoint.sequence) {
             Some(newest) => Ok(newest),
             None => self.network.inquire(self.nearest().await?, request).await,
@@ -105,14 +130,20 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`ChainError::NotFound`] if the account has not registered one.
-    pub async fn reader_of(&self, account: &AccountId) -> Result<wmall_client_store::ReaderId, ChainError> {
-        let key = self.table_entry(&wmall_chain_runtime::private::READERS, account).await?;
-        key.and_then(wmall_client_store::ReaderId::new).ok_or_else(|| {
-            ChainError::NotFound(format!(
-                "{} has no reader key; it must run `wmall private register` first",
-                account.address()
-            ))
-        })
+    pub async fn reader_of(
+        &self,
+        account: &AccountId,
+    ) -> Result<wmall_client_store::ReaderId, ChainError> {
+        let key = self
+            .table_entry(&wmall_chain_runtime::private::READERS, account)
+            .await?;
+        key.and_then(wmall_client_store::ReaderId::new)
+            .ok_or_else(|| {
+                ChainError::NotFound(format!(
+                    "{} has no reader key; it must run `wmall private register` first",
+                    account.address()
+                ))
+            })
     }
 
     /// Returns an asset with its symbol, proven.
@@ -123,7 +154,11 @@ impl ChainClient {
     pub async fn asset(&self, id: AssetId) -> Result<AssetInfo, ChainError> {
         let asset = self.value(&asset_key(id), true).await?;
         let asset = asset.ok_or_else(|| ChainError::NotFound(format!("there is no asset {id}")))?;
-        Ok(AssetInfo { id, asset, terms: self.value(&ASSET_TERMS.key(&id), false).await? })
+        Ok(AssetInfo {
+            id,
+            asset,
+            terms: self.value(&ASSET_TERMS.key(&id), false).await?,
+        })
     }
 
     /// Returns the asset with this symbol, proven. The symbol may be in any case.
@@ -132,9 +167,13 @@ impl ChainClient {
     ///
     /// As [`Self::asset`].
     pub async fn asset_by_symbol(&self, symbol: &str) -> Result<AssetInfo, ChainError> {
-        let id = self.table_entry(&SYMBOLS, &symbol.to_ascii_uppercase()).await?;
+        let id = self
+            .table_entry(&SYMBOLS, &symbol.to_ascii_uppercase())
+            .await?;
         self.asset(id.ok_or_else(|| {
-            ChainError::NotFound(format!("no asset has the symbol {symbol:?}; `wmall asset ls` lists them"))
+            ChainError::NotFound(format!(
+                "no asset has the symbol {symbol:?}; `wmall asset ls` lists them"
+            ))
         })?)
         .await
     }
@@ -149,7 +188,8 @@ impl ChainClient {
         sender: &AccountId,
         reference: &str,
     ) -> Result<Option<Referenced>, ChainError> {
-        self.table_entry(&REFERENCES, &(*sender, reference.into())).await
+        self.table_entry(&REFERENCES, &(*sender, reference.into()))
+            .await
     }
 
     /// Returns an open hold, proven.
@@ -173,7 +213,11 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the query is invalid.
     pub async fn query(&self, module: &str, query: Value) -> Result<Value, ChainError> {
-        self.nearest().await?.query(module.into(), query).await.map_err(failed)
+        self.nearest()
+            .await?
+            .query(module.into(), query)
+            .await
+            .map_err(failed)
     }
 
     /// Like [`Self::query`], and decodes the response.
@@ -181,7 +225,11 @@ impl ChainClient {
     /// # Errors
     ///
     /// Also [`ChainError::NotProven`] if the response is not a `T`.
-    pub async fn query_as<T: DeserializeOwned>(&self, module: &str, query: Value) -> Result<T, ChainError> {
+    pub async fn query_as<T: DeserializeOwned>(
+        &self,
+        module: &str,
+        query: Value,
+    ) -> Result<T, ChainError> {
         query_at(&self.nearest().await?, module, query).await
     }
 
@@ -205,7 +253,11 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the validator's release has none.
     pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
-        self.nearest().await?.module_parameters().await.map_err(failed)
+        self.nearest()
+            .await?
+            .module_parameters()
+            .await
+            .map_err(failed)
     }
 
     /// Reads a table entry with a proof, or with a query if the token may not have the proof.

@@ -46,10 +46,14 @@ impl Watched {
                 | Command::Devnet(_)
                 | Command::Cluster(_)
                 | Command::Meta(
-                    MetaCommand::Recover(_) | MetaCommand::Snapshot(SnapshotCommand::Restore { .. })
+                    MetaCommand::Recover(_)
+                        | MetaCommand::Snapshot(SnapshotCommand::Restore { .. })
                 )
         );
-        Self { signals: !lives_on, stdout: !changes_folders }
+        Self {
+            signals: !lives_on,
+            stdout: !changes_folders,
+        }
     }
 }
 
@@ -71,8 +75,13 @@ fn finish(code: u8) -> ! {
 }
 
 fn watch_signals() {
-    let ignored = ignored_signals(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
-    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
+    let ignored =
+        ignored_signals(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
+    for kind in [
+        SignalKind::interrupt(),
+        SignalKind::terminate(),
+        SignalKind::hangup(),
+    ] {
         let number = kind.as_raw_value();
         // If the process was started with this signal ignored, as by `nohup`, keep ignoring it.
         if ignored & 1 << (number - 1) != 0 {
@@ -95,7 +104,8 @@ fn watch_signals() {
 /// Returns the bit mask of ignored signals, given the contents of `/proc/self/status`.
 fn ignored_signals(status: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
+    line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+        .unwrap_or(0)
 }
 
 /// Exits the process once the reader of stdout has gone. If stdout is a regular file, blocks forever.
@@ -109,7 +119,9 @@ fn watch_stdout() {
         // `poll` always reports errors and hang-ups, so no events are requested.
         let mut fds = [PollFd::from_borrowed_fd(stdout.as_fd(), PollFlags::empty())];
         match poll(&mut fds, None) {
-            Ok(_) if fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) => finish(STDOUT_CLOSED),
+            Ok(_) if fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) => {
+                finish(STDOUT_CLOSED)
+            }
             Err(rustix::io::Errno::INTR) => {}
             // Stdout cannot be polled. The next write will detect that it is closed.
             _ => return,
@@ -129,8 +141,20 @@ mod tests {
 
     #[test]
     fn closed_stdout_does_not_interrupt_commands_that_modify_directories() {
-        for line in ["wmall events -f", "wmall ls b", "wmall put f", "wmall meta snapshot save f"] {
-            assert_eq!(of(line), Watched { signals: true, stdout: true }, "{line}");
+        for line in [
+            "wmall events -f",
+            "wmall ls b",
+            "wmall put f",
+            "wmall meta snapshot save f",
+        ] {
+            assert_eq!(
+                of(line),
+                Watched {
+                    signals: true,
+                    stdout: true
+                },
+                "{line}"
+            );
         }
         for line in [
             "wmall data-node init",
@@ -138,7 +162,14 @@ mod tests {
             "wmall devnet down --dir d",
             "wmall meta recover",
         ] {
-            assert_eq!(of(line), Watched { signals: true, stdout: false }, "{line}");
+            assert_eq!(
+                of(line),
+                Watched {
+                    signals: true,
+                    stdout: false
+                },
+                "{line}"
+            );
         }
         for line in [
             "wmall data-node run",
@@ -146,13 +177,21 @@ mod tests {
             "wmall validator run",
             "wmall devnet up --dir d",
         ] {
-            assert_eq!(of(line), Watched { signals: false, stdout: false }, "{line}");
+            assert_eq!(
+                of(line),
+                Watched {
+                    signals: false,
+                    stdout: false
+                },
+                "{line}"
+            );
         }
     }
 
     #[test]
     fn ignored_signals_are_those_of_the_mask() {
-        let status = "Name:\twmall\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\nSigCgt:\t0\n";
+        let status =
+            "Name:\twmall\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\nSigCgt:\t0\n";
         assert_eq!(ignored_signals(status), 1 << 12 | 1, "SIGPIPE and SIGHUP");
         assert_eq!(ignored_signals(""), 0);
     }

@@ -93,7 +93,9 @@ impl Failure {
     /// Creates an error for a failed write to stdout.
     pub(crate) fn stdout(why: &std::io::Error) -> Self {
         match why.kind() {
-            std::io::ErrorKind::BrokenPipe => Self::new("stdout_closed", why.to_string(), STDOUT_CLOSED),
+            std::io::ErrorKind::BrokenPipe => {
+                Self::new("stdout_closed", why.to_string(), STDOUT_CLOSED)
+            }
             _ => Self::local("cannot write to stdout", why),
         }
     }
@@ -105,7 +107,11 @@ impl Failure {
 
     /// Creates an error for a configuration that refers to an unusable file or address.
     pub(crate) fn bad_config(file: &Path, why: &dyn std::error::Error) -> Self {
-        Self::new("bad_config", format!("{}: {}", file.display(), chain(why)), BAD_CONFIG)
+        Self::new(
+            "bad_config",
+            format!("{}: {}", file.display(), chain(why)),
+            BAD_CONFIG,
+        )
     }
 
     /// Creates an error for a directory or file that was written by the first release.
@@ -119,8 +125,16 @@ impl Failure {
 
     /// Creates the error that reports health findings through the exit code.
     pub(crate) fn unhealthy(errors: bool, findings: usize) -> Self {
-        let (code, exit) = if errors { ("health_error", ERRORS) } else { ("health_warning", WARNINGS) };
-        Self::new(code, format!("findings that need attention: {findings}"), exit)
+        let (code, exit) = if errors {
+            ("health_error", ERRORS)
+        } else {
+            ("health_warning", WARNINGS)
+        };
+        Self::new(
+            code,
+            format!("findings that need attention: {findings}"),
+            exit,
+        )
     }
 
     /// Creates a timeout error for a job or transaction that is still in progress.
@@ -131,17 +145,28 @@ impl Failure {
     /// If a transaction's outcome is unknown, adds its expiry time to the reason and warns against paying
     /// twice.
     pub(crate) fn in_doubt(mut self, transaction: Option<(Hex, u64)>) -> Self {
-        let Some((id, until_ms)) = transaction else { return self };
+        let Some((id, until_ms)) = transaction else {
+            return self;
+        };
         // The formatter fails beyond the year 9999, and a signed file can contain any time.
         let until = UNIX_EPOCH + Duration::from_secs(until_ms.div_ceil(1000).min(253_402_300_799));
-        self.reason += &format!("; it can still execute until {}", humantime::format_rfc3339_seconds(until));
-        self.hint(format!("do not pay again while `wmall chain tx {id}` reports it as pending"))
+        self.reason += &format!(
+            "; it can still execute until {}",
+            humantime::format_rfc3339_seconds(until)
+        );
+        self.hint(format!(
+            "do not pay again while `wmall chain tx {id}` reports it as pending"
+        ))
     }
 
     /// Creates an error for a chain that has stopped producing blocks.
     pub(crate) fn halted(why: &str) -> Self {
-        Self::new("chain_halted", format!("the chain has halted: {why}"), ERRORS)
-            .hint("run `wmall health` for the finding's code, then follow its steps in docs/runbook.md")
+        Self::new(
+            "chain_halted",
+            format!("the chain has halted: {why}"),
+            ERRORS,
+        )
+        .hint("run `wmall health` for the finding's code, then follow its steps in docs/runbook.md")
     }
 
     /// Creates a general failure (exit code 1) with the given error code.
@@ -153,7 +178,11 @@ impl Failure {
     pub(crate) fn of_result(code: u16, why: impl Display) -> Self {
         let result = wmall_chain_runtime::result_code(code);
         let why = why.to_string().replace(char::is_control, " ");
-        Self { name: Some(result.name), ..Self::new(result.error_code, why, FAILED) }.hint(result.hint)
+        Self {
+            name: Some(result.name),
+            ..Self::new(result.error_code, why, FAILED)
+        }
+        .hint(result.hint)
     }
 
     /// Creates an error for an operation that was rejected as unsafe.
@@ -178,13 +207,18 @@ impl Failure {
     pub(crate) fn data_node(why: &wmall_data_node::RunError) -> Self {
         match why {
             wmall_data_node::RunError::Replaced(error) => {
-                Self::new(ErrorCode::Unsafe.as_str(), error.reason.clone(), UNSAFE).hint(error.hint.clone())
+                Self::new(ErrorCode::Unsafe.as_str(), error.reason.clone(), UNSAFE)
+                    .hint(error.hint.clone())
             }
-            wmall_data_node::RunError::Files(error) => Self::new("bad_config", error.to_string(), BAD_CONFIG)
-                .hint(
-                    "raise the hard limit on open files with `ulimit -Hn`, or with LimitNOFILE= in the \
+            wmall_data_node::RunError::Files(error) => Self::new(
+                "bad_config",
+                error.to_string(),
+                BAD_CONFIG,
+            )
+            .hint(
+                "raise the hard limit on open files with `ulimit -Hn`, or with LimitNOFILE= in the \
                      systemd unit",
-                ),
+            ),
             _ => Self::role("data-node", why),
         }
     }
@@ -232,8 +266,16 @@ impl Failure {
         }
         // Omit the request id for a local error, because no node has logged it.
         let is_local = self.code == "local" || [USAGE, BAD_CONFIG].contains(&self.exit);
-        let request = RequestTag::sent().filter(|_| !is_local).map(|id| id.to_string());
-        let Self { code, reason, hint, exit, .. } = self;
+        let request = RequestTag::sent()
+            .filter(|_| !is_local)
+            .map(|id| id.to_string());
+        let Self {
+            code,
+            reason,
+            hint,
+            exit,
+            ..
+        } = self;
         match format {
             Format::Table => {
                 eprintln!("error[{code}]: {reason}");
@@ -290,23 +332,30 @@ impl From<ChainError> for Failure {
     fn from(error: ChainError) -> Self {
         let why = chain(&error);
         match error {
-            ChainError::NotProven(why) if error.is_unconfirmed() => {
-                Self::new("unconfirmed", Mark::UNCONFIRMED.strip(&why), FAILED).hint(
-                    "too few validators confirmed this; list more validators under `[chain]`, or see \
+            ChainError::NotProven(why) if error.is_unconfirmed() => Self::new(
+                "unconfirmed",
+                Mark::UNCONFIRMED.strip(&why),
+                FAILED,
+            )
+            .hint(
+                "too few validators confirmed this; list more validators under `[chain]`, or see \
                      `wmall chain status`",
-                )
-            }
+            ),
             ChainError::NotProven(why) if error.is_fork() => {
                 Self::new("forked", why, ERRORS).hint("see CHAIN_FORKED in docs/runbook.md")
             }
-            _ if error.is_other_chain() => Self::new("bad_config", why, BAD_CONFIG)
-                .hint("correct `genesis` or `validators` in the `[chain]` section: docs/configuration.md"),
+            _ if error.is_other_chain() => Self::new("bad_config", why, BAD_CONFIG).hint(
+                "correct `genesis` or `validators` in the `[chain]` section: docs/configuration.md",
+            ),
             _ if error.is_changed() => Self::new(ErrorCode::Changed.as_str(), why, FAILED)
                 .hint("ingest the file again when nothing is writing to it"),
-            ChainError::Unreachable(_) => Self::new(ErrorCode::Unreachable.as_str(), why, UNREACHABLE)
-                .hint("`wmall chain status` shows which validators respond"),
-            ChainError::Timeout { .. } => Self::goes_on(why)
-                .hint("check the transaction with `wmall chain tx ID`, or allow more time with --timeout"),
+            ChainError::Unreachable(_) => {
+                Self::new(ErrorCode::Unreachable.as_str(), why, UNREACHABLE)
+                    .hint("`wmall chain status` shows which validators respond")
+            }
+            ChainError::Timeout { .. } => Self::goes_on(why).hint(
+                "check the transaction with `wmall chain tx ID`, or allow more time with --timeout",
+            ),
             ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, DENIED)
                 .hint("ask the validator's operator for an access token (`wmall chain token`)"),
             ChainError::Access { .. } => Self::new("bad_config", why, BAD_CONFIG).hint(
@@ -317,7 +366,9 @@ impl From<ChainError> for Failure {
             ChainError::Refused(_) => Self::new("refused", why, FAILED),
             ChainError::NotProven(_) => Self::new(ErrorCode::Corrupt.as_str(), why, FAILED)
                 .hint("query another validator, and report this one to its operator"),
-            ChainError::Genesis(_) | ChainError::Validators(_) => Self::new("bad_config", why, BAD_CONFIG),
+            ChainError::Genesis(_) | ChainError::Validators(_) => {
+                Self::new("bad_config", why, BAD_CONFIG)
+            }
         }
     }
 }
@@ -349,8 +400,9 @@ impl From<PlanError> for Failure {
             }
             PlanError::Failed(why) => Self::of_result(why.code, why),
             PlanError::Draft(why) => why.into(),
-            PlanError::NonceUsed(error) => Self::from(error)
-                .hint("another transaction has used this draft's nonce; create and sign a new draft"),
+            PlanError::NonceUsed(error) => Self::from(error).hint(
+                "another transaction has used this draft's nonce; create and sign a new draft",
+            ),
             PlanError::Send(failed) => failed.into(),
             _ => Self::check("refused", error.to_string()),
         }

@@ -21,9 +21,14 @@ fn main() -> ExitCode {
     wmall_runtime::memory::use_small_pages();
     let args = args::parse();
     let format = args.output;
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+    {
         Ok(runtime) => runtime,
-        Err(error) => return exit::Failure::local("cannot start the runtime", &error).report(format),
+        Err(error) => {
+            return exit::Failure::local("cannot start the runtime", &error).report(format);
+        }
     };
     let outcome = runtime.block_on(async {
         end::watch(&args.command);

@@ -42,7 +42,9 @@ fn json_lines<T: Serialize>(items: &[T]) -> serde_json::Result<String> {
 /// Prints text to stdout verbatim. Fails if stdout is closed, which ends the command.
 fn text(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
-    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e))
+    out.write_all(text.as_bytes())
+        .and_then(|()| out.flush())
+        .map_err(|e| Failure::stdout(&e))
 }
 
 /// Prints a line to stdout. Fails if stdout is closed, which ends the command.
@@ -53,7 +55,9 @@ pub(crate) fn line(text: &str) -> Result<(), Failure> {
 /// Formats rows as a borderless table with upper-case column headers.
 pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_header(columns.iter().map(|c| c.to_uppercase()));
+    table
+        .load_preset(presets::NOTHING)
+        .set_header(columns.iter().map(|c| c.to_uppercase()));
     for row in rows {
         table.add_row(row);
     }
@@ -61,7 +65,11 @@ pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>
 }
 
 fn lines_of(table: &Table) -> String {
-    table.lines().map(|l| l.trim_end().to_string()).collect::<Vec<_>>().join("\n")
+    table
+        .lines()
+        .map(|l| l.trim_end().to_string())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Prints a list of any length page by page. The pages form a single document, and only one page is in memory
@@ -76,7 +84,12 @@ pub(crate) struct Listing {
 
 impl Listing {
     pub(crate) fn new(format: Format, columns: &'static [&'static str]) -> Self {
-        Self { format, columns, widths: None, any: false }
+        Self {
+            format,
+            columns,
+            widths: None,
+            any: false,
+        }
     }
 
     /// Prints a page.
@@ -139,7 +152,10 @@ impl Listing {
             Format::Table => self.rows_text(items.iter().map(row)),
             Format::Json => {
                 let page = serde_json::to_string_pretty(items).map_err(|e| failed(&e))?;
-                let inner = page.strip_prefix('[').and_then(|p| p.strip_suffix("\n]")).unwrap_or(&page);
+                let inner = page
+                    .strip_prefix('[')
+                    .and_then(|p| p.strip_suffix("\n]"))
+                    .unwrap_or(&page);
                 format!("{}{inner}", if first { "[" } else { "," })
             }
             Format::Jsonl => json_lines(items).map_err(|e| failed(&e))? + "\n",
@@ -163,7 +179,13 @@ impl Listing {
         for row in rows {
             table.add_row(row.into_iter().enumerate().map(padded));
         }
-        self.widths = Some(table.column_max_content_widths().into_iter().map(usize::from).collect());
+        self.widths = Some(
+            table
+                .column_max_content_widths()
+                .into_iter()
+                .map(usize::from)
+                .collect(),
+        );
         lines_of(&table) + "\n"
     }
 
@@ -182,7 +204,10 @@ impl Listing {
 /// Replaces control characters, so that text from users cannot control the terminal.
 pub(crate) fn printable(text: &str) -> String {
     let reorders = |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.replace(|letter: char| letter.is_control() || reorders(letter), "\u{fffd}")
+    text.replace(
+        |letter: char| letter.is_control() || reorders(letter),
+        "\u{fffd}",
+    )
 }
 
 /// Formats a byte count with a binary unit, such as MiB.
@@ -202,9 +227,14 @@ pub(crate) fn time(ms: u64) -> String {
 
 /// Formats a forecast date and the number of days until then.
 pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
-    let Some(at) = at_ms else { return "not within 100 years".into() };
+    let Some(at) = at_ms else {
+        return "not within 100 years".into();
+    };
     let (date, days) = (time(at), at.saturating_sub(now_ms) / 86_400_000);
-    format!("{} (in {days} days)", date.split('T').next().unwrap_or(&date))
+    format!(
+        "{} (in {days} days)",
+        date.split('T').next().unwrap_or(&date)
+    )
 }
 
 /// Formats a ratio given in millionths, with two decimal places.
@@ -226,7 +256,10 @@ mod tests {
 
     fn in_pages(format: Format, pages: &[&[[&str; 2]]]) -> String {
         let mut listing = Listing::new(format, &["one", "two"]);
-        let pages: String = pages.iter().map(|p| listing.page_text(p, row).unwrap()).collect();
+        let pages: String = pages
+            .iter()
+            .map(|p| listing.page_text(p, row).unwrap())
+            .collect();
         pages + &listing.end_text()
     }
 
@@ -243,9 +276,11 @@ mod tests {
             assert_eq!(in_pages(format, &[&all[..2], &[], &all[2..]]), whole);
         }
         let header = table(&["one", "two"], []) + "\n";
-        for (format, empty) in
-            [(Format::Table, header.as_str()), (Format::Json, "[]\n"), (Format::Yaml, "[]\n")]
-        {
+        for (format, empty) in [
+            (Format::Table, header.as_str()),
+            (Format::Json, "[]\n"),
+            (Format::Yaml, "[]\n"),
+        ] {
             assert_eq!(in_pages(format, &[]), empty);
         }
     }

@@ -35,7 +35,12 @@ impl Shown {
         };
         let bar = ProgressBar::with_draw_target(None, target);
         let last_line = (!quiet && !is_terminal).then(|| Mutex::new(Instant::now()));
-        let shown = Self(Arc::new(Display { bar, in_bytes, quiet, last_line }));
+        let shown = Self(Arc::new(Display {
+            bar,
+            in_bytes,
+            quiet,
+            last_line,
+        }));
         shown.set_total(total);
         shown.set_message(what.into());
         shown

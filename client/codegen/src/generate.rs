@@ -8,7 +8,11 @@ use crate::sources::{Layout, Module, Schema, UNIT, pascal_case};
 
 const NOTICE: &str = "Generated from the Rust types by `make codecs`. Do not edit.";
 
-fn join<T>(items: impl IntoIterator<Item = T>, separator: &str, show: impl FnMut(T) -> String) -> String {
+fn join<T>(
+    items: impl IntoIterator<Item = T>,
+    separator: &str,
+    show: impl FnMut(T) -> String,
+) -> String {
     Vec::from_iter(items.into_iter().map(show)).join(separator)
 }
 
@@ -26,7 +30,10 @@ fn literal(layout: &Layout) -> String {
         Layout::Struct(fields) => format!("[\"struct\", {{{}}}]", join(fields, ", ", entry)),
         Layout::Enum(variants) if variants.is_empty() => "[\"enum\", {}]".into(),
         Layout::Enum(variants) => {
-            format!("[\"enum\", {{\n        {},\n    }}]", join(variants, ",\n        ", entry))
+            format!(
+                "[\"enum\", {{\n        {},\n    }}]",
+                join(variants, ",\n        ", entry)
+            )
         }
     }
 }
@@ -37,10 +44,24 @@ fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
     let row = |key: String, cells: String| format!("    {key}: {open}{cells}{close},\n");
     let codes = wmall_chain_runtime::result_codes();
     [
-        join(&schema.types, "", |(name, layout)| format!("    {name:?}: {},\n", literal(layout))),
-        join(&schema.modules, "", |Module { name, number, action, event }| {
-            row(format!("{name:?}"), format!("{number}, {}, {}", literal(action), literal(event)))
+        join(&schema.types, "", |(name, layout)| {
+            format!("    {name:?}: {},\n", literal(layout))
         }),
+        join(
+            &schema.modules,
+            "",
+            |Module {
+                 name,
+                 number,
+                 action,
+                 event,
+             }| {
+                row(
+                    format!("{name:?}"),
+                    format!("{number}, {}, {}", literal(action), literal(event)),
+                )
+            },
+        ),
         join(&schema.tables, "", |table| {
             let (key, value) = (literal(&table.key), literal(&table.value));
             row(
@@ -49,15 +70,27 @@ fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
             )
         }),
         join(codes, "", |one| {
-            row(one.code.to_string(), format!("{:?}, {}", one.error_code, json!(one.meaning)))
+            row(
+                one.code.to_string(),
+                format!("{:?}, {}", one.error_code, json!(one.meaning)),
+            )
         }),
-        join(codes, "", |one| row(one.code.to_string(), format!("{:?}, {}", one.name, json!(one.hint)))),
+        join(codes, "", |one| {
+            row(
+                one.code.to_string(),
+                format!("{:?}, {}", one.name, json!(one.hint)),
+            )
+        }),
     ]
 }
 
 /// Returns the unions of all modules' actions and events.
 fn unions(schema: &Schema) -> [(String, Layout); 2] {
-    let actions = schema.modules.iter().skip(1).map(|module| (module.name.clone(), module.action.clone()));
+    let actions = schema
+        .modules
+        .iter()
+        .skip(1)
+        .map(|module| (module.name.clone(), module.action.clone()));
     let events = schema.modules.iter().filter(|module| module.event != UNIT);
     let events = events.map(|module| (module.name.clone(), module.event.clone()));
     [
@@ -80,19 +113,27 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
         }
         Layout::Option(item) => return format!("{} | None", python_type(item, name, out)),
         Layout::Tuple(items) => {
-            return format!("tuple[{}]", join(items, ", ", |item| python_type(item, name, out)));
+            return format!(
+                "tuple[{}]",
+                join(items, ", ", |item| python_type(item, name, out))
+            );
         }
         Layout::Struct(fields) => {
             let inner = format!("{name}Fields");
-            let fields =
-                join(fields, ", ", |(key, field)| format!("{key:?}: {}", python_type(field, &inner, out)));
+            let fields = join(fields, ", ", |(key, field)| {
+                format!("{key:?}: {}", python_type(field, &inner, out))
+            });
             format!("TypedDict({name:?}, {{{fields}}})")
         }
         Layout::Enum(variants) => {
             let (plain, others): (Vec<_>, Vec<_>) =
                 variants.iter().partition(|(_, content)| *content == UNIT);
-            let plain = (!plain.is_empty())
-                .then(|| format!("Literal[{}]", join(plain, ", ", |(key, _)| format!("{key:?}"))));
+            let plain = (!plain.is_empty()).then(|| {
+                format!(
+                    "Literal[{}]",
+                    join(plain, ", ", |(key, _)| format!("{key:?}"))
+                )
+            });
             let others = others.into_iter().map(|variant| {
                 python_type(
                     &Layout::Struct(vec![variant.clone()]),
@@ -100,7 +141,10 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
                     out,
                 )
             });
-            format!("(\n    {}\n)", join(plain.into_iter().chain(others), "\n    | ", |one| one))
+            format!(
+                "(\n    {}\n)",
+                join(plain.into_iter().chain(others), "\n    | ", |one| one)
+            )
         }
     };
     writeln!(out, "{name} = {definition}").unwrap();
@@ -139,7 +183,13 @@ fn script_type(layout: &Layout) -> String {
         Layout::Option(item) => format!("{} | null", script_type(item)),
         Layout::Tuple(items) => format!("[{}]", join(items, ", ", script_type)),
         Layout::Struct(fields) => {
-            format!("{{ {} }}", join(fields, "; ", |(key, field)| format!("{key}: {}", script_type(field))))
+            format!(
+                "{{ {} }}",
+                join(fields, "; ", |(key, field)| format!(
+                    "{key}: {}",
+                    script_type(field)
+                ))
+            )
         }
         Layout::Enum(variants) => join(variants, "", |(key, content)| match content {
             &UNIT => format!("\n  | {key:?}"),
@@ -149,10 +199,16 @@ fn script_type(layout: &Layout) -> String {
 }
 
 pub fn typescript(schema: &Schema) -> String {
-    let types = join(schema.types.iter().chain(&unions(schema)), "", |(name, layout)| {
-        format!("export type {name} = {};\n", script_type(layout)).replace("= \n", "=\n")
+    let types = join(
+        schema.types.iter().chain(&unions(schema)),
+        "",
+        |(name, layout)| {
+            format!("export type {name} = {};\n", script_type(layout)).replace("= \n", "=\n")
+        },
+    );
+    let names = join(&schema.types, "", |(name, _)| {
+        format!("  {name}: {name};\n")
     });
-    let names = join(&schema.types, "", |(name, _)| format!("  {name}: {name};\n"));
     let entries = join(&schema.tables, "", |table| {
         format!(
             "  {:?}: [{}, {}];\n",

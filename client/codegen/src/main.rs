@@ -23,7 +23,10 @@ fn main() -> io::Result<ExitCode> {
     let schema = sources::Schema::read(&repository);
     let mut status = ExitCode::SUCCESS;
     for (file, text) in [
-        ("client/python/src/wmall/generated.py", generate::python(&schema)),
+        (
+            "client/python/src/wmall/generated.py",
+            generate::python(&schema),
+        ),
         ("client/js/src/generated.ts", generate::typescript(&schema)),
         ("tests/sdk/vectors.jsonl", vectors::vectors(&schema)),
     ] {

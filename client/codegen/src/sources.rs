@@ -66,20 +66,40 @@ struct Sources {
 }
 
 fn files(directory: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<_> = directory.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<_> = directory
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     paths.sort();
     paths.retain(|path| path.file_stem().unwrap() != "tests");
-    paths.into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+    paths
+        .into_iter()
+        .flat_map(|path| {
+            if path.is_dir() {
+                files(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect()
 }
 
 pub fn pascal_case(name: &str) -> String {
-    name.split('_').map(|word| word[..1].to_uppercase() + &word[1..]).collect()
+    name.split('_')
+        .map(|word| word[..1].to_uppercase() + &word[1..])
+        .collect()
 }
 
 fn snake_case(name: &str) -> String {
     let letters = name.chars().enumerate();
     letters
-        .flat_map(|(i, c)| (i > 0 && c.is_uppercase()).then_some('_').into_iter().chain(c.to_lowercase()))
+        .flat_map(|(i, c)| {
+            (i > 0 && c.is_uppercase())
+                .then_some('_')
+                .into_iter()
+                .chain(c.to_lowercase())
+        })
         .collect()
 }
 
@@ -102,16 +122,37 @@ fn closest<'a, T>(
     path: &syn::Path,
     file: &Path,
 ) -> &'a (PathBuf, T) {
-    let words = Vec::from_iter(path.segments.iter().map(|segment| segment.ident.to_string()));
+    let words = Vec::from_iter(
+        path.segments
+            .iter()
+            .map(|segment| segment.ident.to_string()),
+    );
     let (name, qualifiers) = words.split_last().unwrap();
     let closeness = |(other, _): &(PathBuf, T)| {
         let is_named = module_of(other).is_some_and(|module| qualifiers.contains(&module));
-        (is_named, other.iter().zip(file).take_while(|(one, other)| one == other).count())
+        (
+            is_named,
+            other
+                .iter()
+                .zip(file)
+                .take_while(|(one, other)| one == other)
+                .count(),
+        )
     };
-    let found = all.get(name).unwrap_or_else(|| panic!("{}: no definition of {name}", file.display()));
+    let found = all
+        .get(name)
+        .unwrap_or_else(|| panic!("{}: no definition of {name}", file.display()));
     let best = found.iter().max_by_key(|one| closeness(one)).unwrap();
-    let rivals = found.iter().filter(|other| closeness(other) == closeness(best)).count();
-    assert_eq!(rivals, 1, "{}: {name} is ambiguous; write it with its module", file.display());
+    let rivals = found
+        .iter()
+        .filter(|other| closeness(other) == closeness(best))
+        .count();
+    assert_eq!(
+        rivals,
+        1,
+        "{}: {name} is ambiguous; write it with its module",
+        file.display()
+    );
     best
 }
 
@@ -121,14 +162,23 @@ fn type_arguments(path: &syn::Path) -> Vec<&Type> {
     };
     all.args
         .iter()
-        .filter_map(|one| if let GenericArgument::Type(one) = one { Some(one) } else { None })
+        .filter_map(|one| {
+            if let GenericArgument::Type(one) = one {
+                Some(one)
+            } else {
+                None
+            }
+        })
         .collect()
 }
 
 impl Sources {
     fn add(&mut self, file: &Path, item: &Item) {
         let mut constant = |name: &syn::Ident, value: &Expr| {
-            self.constants.entry(name.to_string()).or_default().push((file.into(), value.clone()));
+            self.constants
+                .entry(name.to_string())
+                .or_default()
+                .push((file.into(), value.clone()));
         };
         let (name, item) = match item {
             Item::Const(found) => return constant(&found.ident, &found.expr),
@@ -145,28 +195,51 @@ impl Sources {
             Item::Type(found) => (found.ident.to_string(), item.clone()),
             // `number! { /** docs */ Name, u64 }` declares a wrapper of an integer.
             Item::Macro(call) if call.mac.path.is_ident("number") => {
-                let words =
-                    Vec::from_iter(call.mac.tokens.clone().into_iter().map(|token| token.to_string()));
-                let [.., name, _, inner] = &words[..] else { panic!("{words:?}") };
-                (name.clone(), syn::parse_str(&format!("type {name} = {inner};")).unwrap())
+                let words = Vec::from_iter(
+                    call.mac
+                        .tokens
+                        .clone()
+                        .into_iter()
+                        .map(|token| token.to_string()),
+                );
+                let [.., name, _, inner] = &words[..] else {
+                    panic!("{words:?}")
+                };
+                (
+                    name.clone(),
+                    syn::parse_str(&format!("type {name} = {inner};")).unwrap(),
+                )
             }
             _ => return,
         };
-        self.types.entry(name).or_default().push((file.into(), item));
+        self.types
+            .entry(name)
+            .or_default()
+            .push((file.into(), item));
     }
 
     /// Evaluates a literal, or a constant that has one.
     fn literal(&self, value: &Expr, file: &Path) -> String {
         match value {
-            Expr::Lit(syn::ExprLit { lit: Lit::Int(number), .. }) => number.base10_digits().into(),
-            Expr::Lit(syn::ExprLit { lit: Lit::Str(text), .. }) => text.value(),
+            Expr::Lit(syn::ExprLit {
+                lit: Lit::Int(number),
+                ..
+            }) => number.base10_digits().into(),
+            Expr::Lit(syn::ExprLit {
+                lit: Lit::Str(text),
+                ..
+            }) => text.value(),
             Expr::Path(path) => {
                 let name = path.path.segments.last().unwrap().ident.to_string();
                 // In `const NAME = state::NAME`, the path means the other constant.
                 let is_alias = |value: &Expr| matches!(value, Expr::Path(other) if other.path.segments.last().unwrap().ident == name);
-                let found =
-                    self.constants[&name].iter().filter(|(_, value)| !is_alias(value)).cloned().collect();
-                let (file, value) = closest(&BTreeMap::from([(name, found)]), &path.path, file).clone();
+                let found = self.constants[&name]
+                    .iter()
+                    .filter(|(_, value)| !is_alias(value))
+                    .cloned()
+                    .collect();
+                let (file, value) =
+                    closest(&BTreeMap::from([(name, found)]), &path.path, file).clone();
                 self.literal(&value, &file)
             }
             _ => panic!("{}: expected a literal or a constant", file.display()),
@@ -174,10 +247,16 @@ impl Sources {
     }
 
     fn fields(&self, fields: &Fields, file: &Path, schema: &mut Schema) -> Layout {
-        let mut layouts = Vec::from_iter(fields.iter().map(|field| self.layout(&field.ty, file, schema)));
+        let mut layouts = Vec::from_iter(
+            fields
+                .iter()
+                .map(|field| self.layout(&field.ty, file, schema)),
+        );
         match fields {
             Fields::Named(_) => {
-                let names = fields.iter().map(|field| field.ident.as_ref().unwrap().to_string());
+                let names = fields
+                    .iter()
+                    .map(|field| field.ident.as_ref().unwrap().to_string());
                 Layout::Struct(names.zip(layouts).collect())
             }
             _ if layouts.len() > 1 => Layout::Tuple(layouts),
@@ -192,9 +271,15 @@ impl Sources {
             Item::Struct(found) => (&found.ident, self.fields(&found.fields, file, schema)),
             Item::Enum(found) => {
                 let variant = |one: &syn::Variant| {
-                    (snake_case(&one.ident.to_string()), self.fields(&one.fields, file, schema))
+                    (
+                        snake_case(&one.ident.to_string()),
+                        self.fields(&one.fields, file, schema),
+                    )
                 };
-                (&found.ident, Layout::Enum(found.variants.iter().map(variant).collect()))
+                (
+                    &found.ident,
+                    Layout::Enum(found.variants.iter().map(variant).collect()),
+                )
             }
             Item::Type(alias) => return self.layout(&alias.ty, file, schema),
             _ => unreachable!(),
@@ -202,7 +287,10 @@ impl Sources {
         if !matches!(layout, Layout::Struct(_) | Layout::Enum(_)) {
             return layout;
         }
-        let name = format!("{}{name}", module_of(file).map_or(String::new(), |module| pascal_case(&module)));
+        let name = format!(
+            "{}{name}",
+            module_of(file).map_or(String::new(), |module| pascal_case(&module))
+        );
         match schema.types.iter().find(|(known, _)| *known == name) {
             Some((_, known)) => assert_eq!(*known, layout, "two types are named {name}"),
             None => schema.types.push((name.clone(), layout)),
@@ -214,7 +302,13 @@ impl Sources {
         let path = match of {
             Type::Tuple(tuple) if tuple.elems.is_empty() => return UNIT,
             Type::Tuple(tuple) => {
-                return Layout::Tuple(tuple.elems.iter().map(|one| self.layout(one, file, schema)).collect());
+                return Layout::Tuple(
+                    tuple
+                        .elems
+                        .iter()
+                        .map(|one| self.layout(one, file, schema))
+                        .collect(),
+                );
             }
             Type::Array(array) => {
                 let length = self.literal(&array.len, file).parse().unwrap();
@@ -224,7 +318,10 @@ impl Sources {
                 };
             }
             Type::Path(path) => &path.path,
-            _ => panic!("{}: the SDKs have no codec for this kind of type", file.display()),
+            _ => panic!(
+                "{}: the SDKs have no codec for this kind of type",
+                file.display()
+            ),
         };
         let name = path.segments.last().unwrap().ident.to_string();
         let mut argument = || self.layout(type_arguments(path)[0], file, schema);
@@ -241,7 +338,10 @@ impl Sources {
                 Layout::Primitive("u8") => Layout::Primitive("bytes"),
                 item => Layout::List(item.into()),
             },
-            _ => match ["bool", "u8", "u16", "u32", "u64", "u128"].into_iter().find(|known| *known == name) {
+            _ => match ["bool", "u8", "u16", "u32", "u64", "u128"]
+                .into_iter()
+                .find(|known| *known == name)
+            {
                 Some(primitive) => Layout::Primitive(primitive),
                 None => self.defined(path, file, schema),
             },
@@ -276,7 +376,9 @@ impl Sources {
         else {
             return None;
         };
-        let [key, value] = type_arguments(&path.path)[..] else { return None };
+        let [key, value] = type_arguments(&path.path)[..] else {
+            return None;
+        };
         Some(Table {
             module: self.literal(&call.args[0], file).parse().unwrap(),
             name: self.literal(&call.args[1], file),
@@ -288,7 +390,8 @@ impl Sources {
 
 impl Schema {
     pub fn read(repository: &Path) -> Self {
-        let (mut sources, mut schema, mut items) = (Sources::default(), Self::default(), Vec::new());
+        let (mut sources, mut schema, mut items) =
+            (Sources::default(), Self::default(), Vec::new());
         for file in ["rbft", "ledger", "runtime"]
             .iter()
             .flat_map(|name| files(&repository.join(format!("chain/{name}/src"))))
@@ -297,7 +400,9 @@ impl Schema {
             items.extend(parsed.items.into_iter().map(|item| (file.clone(), item)));
         }
         items.sort_by_cached_key(|(file, _)| module_of(file));
-        items.iter().for_each(|(file, item)| sources.add(file, item));
+        items
+            .iter()
+            .for_each(|(file, item)| sources.add(file, item));
         for name in ROOTS {
             sources.defined(
                 &syn::parse_str(name).unwrap(),
@@ -305,12 +410,23 @@ impl Schema {
                 &mut schema,
             );
         }
-        let (action, event) = (Layout::Enum(Vec::new()), Layout::Named("LedgerEvent".into()));
-        schema.modules.push(Module { name: "ledger".into(), number: 0, action, event });
+        let (action, event) = (
+            Layout::Enum(Vec::new()),
+            Layout::Named("LedgerEvent".into()),
+        );
+        schema.modules.push(Module {
+            name: "ledger".into(),
+            number: 0,
+            action,
+            event,
+        });
         for (file, item) in &items {
             match item {
                 Item::Impl(block)
-                    if block.trait_.as_ref().is_some_and(|(_, path, _)| path.is_ident("Module")) =>
+                    if block
+                        .trait_
+                        .as_ref()
+                        .is_some_and(|(_, path, _)| path.is_ident("Module")) =>
                 {
                     let module = sources.module(block, file, &mut schema);
                     schema.modules.push(module);
@@ -328,15 +444,26 @@ impl Schema {
 
     /// Follows a name to its definition.
     pub fn resolve<'a>(&'a self, layout: &'a Layout) -> &'a Layout {
-        let Layout::Named(name) = layout else { return layout };
-        &self.types.iter().find(|(known, _)| known == name).unwrap().1
+        let Layout::Named(name) = layout else {
+            return layout;
+        };
+        &self
+            .types
+            .iter()
+            .find(|(known, _)| known == name)
+            .unwrap()
+            .1
     }
 
     /// Returns the name by which the SDKs select a table, such as `points.cards`.
     pub fn table_name(&self, table: &Table) -> String {
         format!(
             "{}.{}",
-            self.modules.iter().find(|module| module.number == table.module).unwrap().name,
+            self.modules
+                .iter()
+                .find(|module| module.number == table.module)
+                .unwrap()
+                .name,
             table.name
         )
     }

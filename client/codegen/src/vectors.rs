@@ -10,18 +10,26 @@ use crate::sources::{Layout, Schema, UNIT};
 /// Encodes a value whose fields all differ. `variant` selects the variant of each enum, and whether options are set.
 fn sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
     let fill = |out: &mut Vec<u8>, length: usize| {
-        out.extend((out.len()..).take(length).map(|at| 201u8.wrapping_add(at as u8)))
+        out.extend(
+            (out.len()..)
+                .take(length)
+                .map(|at| 201u8.wrapping_add(at as u8)),
+        )
     };
     match schema.resolve(layout) {
         Layout::Primitive("unit") => {}
         Layout::Primitive("bool") => out.push(1),
-        Layout::Primitive("string" | "bytes") => out.extend(encode(&format!("thé 茶 {}", out.len()))),
+        Layout::Primitive("string" | "bytes") => {
+            out.extend(encode(&format!("thé 茶 {}", out.len())))
+        }
         Layout::Primitive("account" | "id") => fill(out, 32),
         // JSON numbers must stay exact in JavaScript.
         Layout::Primitive("u64") => out.extend((1 << 52 | out.len() as u64).to_le_bytes()),
         Layout::Primitive(number) => fill(out, number[1..].parse::<usize>().unwrap() / 8),
         Layout::Fixed(length) => fill(out, *length),
-        Layout::Array(item, length) => (0..*length).for_each(|_| sample(schema, item, variant, out)),
+        Layout::Array(item, length) => {
+            (0..*length).for_each(|_| sample(schema, item, variant, out))
+        }
         Layout::List(item) => {
             out.extend(4u64.to_le_bytes());
             (0..4).for_each(|variant| sample(schema, item, variant, out));
@@ -31,8 +39,12 @@ fn sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
             out.push(1);
             sample(schema, item, variant, out);
         }
-        Layout::Tuple(items) => items.iter().for_each(|item| sample(schema, item, variant, out)),
-        Layout::Struct(fields) => fields.iter().for_each(|(_, field)| sample(schema, field, variant, out)),
+        Layout::Tuple(items) => items
+            .iter()
+            .for_each(|item| sample(schema, item, variant, out)),
+        Layout::Struct(fields) => fields
+            .iter()
+            .for_each(|(_, field)| sample(schema, field, variant, out)),
         Layout::Enum(variants) => {
             out.extend(((variant % variants.len()) as u32).to_le_bytes());
             sample(schema, &variants[variant % variants.len()].1, variant, out);
@@ -58,9 +70,16 @@ fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
 /// Returns the vectors as JSON lines. The Rust codecs decode each sample, and so check the layouts.
 pub fn vectors(schema: &Schema) -> String {
     let (key, sponsor) = (KeyFile::of_seed([1; 32]), KeyFile::of_seed([2; 32]));
-    let note = payments::Note { memo: "thé 茶".into(), reference: "order-1".into() };
-    let transfer =
-        payments::Act::Transfer { asset: AssetId(3), to: sponsor.account(), units: u64::MAX, note };
+    let note = payments::Note {
+        memo: "thé 茶".into(),
+        reference: "order-1".into(),
+    };
+    let transfer = payments::Act::Transfer {
+        asset: AssetId(3),
+        to: sponsor.account(),
+        units: u64::MAX,
+        note,
+    };
     let unsigned = Unsigned {
         version: 1,
         chain: [9; 32],
@@ -73,8 +92,13 @@ pub fn vectors(schema: &Schema) -> String {
         signatures: 2,
         body: transfer.body(),
     };
-    let mut transaction = Transaction { unsigned, signatures: Vec::new() };
-    [&key, &sponsor].iter().for_each(|key| key.add_to(&mut transaction));
+    let mut transaction = Transaction {
+        unsigned,
+        signatures: Vec::new(),
+    };
+    [&key, &sponsor]
+        .iter()
+        .for_each(|key| key.add_to(&mut transaction));
     let secret = MemberSecret::of(&key);
     let members = [
         " 7\u{3000}",
@@ -100,8 +124,8 @@ pub fn vectors(schema: &Schema) -> String {
     })];
     for module in &schema.modules {
         let line = |kind: &str, bytes: Vec<u8>, decoded: Option<(&str, Value)>| {
-            let (name, mut value) =
-                decoded.unwrap_or_else(|| panic!("the layout of a {} {kind} is wrong", module.name));
+            let (name, mut value) = decoded
+                .unwrap_or_else(|| panic!("the layout of a {} {kind} is wrong", module.name));
             // Decoded JSON omits this one field, but the SDKs must encode it.
             if let Some(rejoin) = value.get_mut("rejoin") {
                 rejoin["nonce"] = json!(u64::from_le_bytes(*bytes.last_chunk().unwrap()));
@@ -109,10 +133,21 @@ pub fn vectors(schema: &Schema) -> String {
             json!({ "kind": kind, "module": name, "bytes": Bytes(bytes), "json": value })
         };
         for payload in samples(schema, &module.action) {
-            lines.push(line("action", payload.clone(), decode_act(&Body { module: module.number, payload })));
+            lines.push(line(
+                "action",
+                payload.clone(),
+                decode_act(&Body {
+                    module: module.number,
+                    payload,
+                }),
+            ));
         }
         for data in samples(schema, &module.event) {
-            let event = Event { module: module.number, topic: String::new(), data: data.clone() };
+            let event = Event {
+                module: module.number,
+                topic: String::new(),
+                data: data.clone(),
+            };
             lines.push(line("event", data, decode_event(&event)));
         }
     }

@@ -82,13 +82,19 @@ fn median(mut all: Vec<u64>) -> u64 {
 
 impl Activity {
     pub(crate) fn add(&mut self, kind: AlertKind, at_ms: u64, account: AccountId, units: u64) {
-        let sum = self.sums.entry((kind, at_ms / DAY_MS, account)).or_default();
+        let sum = self
+            .sums
+            .entry((kind, at_ms / DAY_MS, account))
+            .or_default();
         *sum = sum.saturating_add(units);
     }
 
     pub(crate) fn add_entry(&mut self, at_ms: u64, sender: AccountId, change: &Change, units: u64) {
         let kind = match change {
-            Change::Award { customer: Customer::Account(to), .. } if *to == sender => AlertKind::AwardToSelf,
+            Change::Award {
+                customer: Customer::Account(to),
+                ..
+            } if *to == sender => AlertKind::AwardToSelf,
             Change::Award { .. } => AlertKind::HighAwards,
             Change::Redeem { .. } => AlertKind::HighRedemptions,
             _ => AlertKind::HighReversals,
@@ -116,15 +122,26 @@ impl Activity {
         if order.refunded > 0 {
             *refunded += 1;
             *day = (at_ms / DAY_MS).max(*day);
-            self.add(AlertKind::HighRefunds, at_ms, order.merchant, order.refunded);
+            self.add(
+                AlertKind::HighRefunds,
+                at_ms,
+                order.merchant,
+                order.refunded,
+            );
         }
     }
 
     /// Returns the account's earlier sums, or if those are too few, the earlier sums of all accounts.
     fn samples(&self, kind: AlertKind, day: u64, account: AccountId) -> Option<Vec<u64>> {
         let start = |day| (kind, day, AccountId([0; 32]));
-        let earlier = self.sums.range(start(day.saturating_sub(USUAL_DAYS))..start(day));
-        let own = earlier.clone().filter(|((.., other), _)| *other == account).map(|(_, sum)| *sum).collect();
+        let earlier = self
+            .sums
+            .range(start(day.saturating_sub(USUAL_DAYS))..start(day));
+        let own = earlier
+            .clone()
+            .filter(|((.., other), _)| *other == account)
+            .map(|(_, sum)| *sum)
+            .collect();
         [own, earlier.map(|(_, sum)| *sum).collect()]
             .into_iter()
             .find(|all: &Vec<u64>| all.len() >= MIN_SAMPLES)
@@ -132,27 +149,38 @@ impl Activity {
 
     /// Returns what is usual, if a sum is unusual.
     fn exceeded(&self, kind: AlertKind, day: u64, account: AccountId, value: u64) -> Option<u64> {
-        let Some(samples) = self.samples(kind, day, account).filter(|_| kind != AlertKind::AwardToSelf)
+        let Some(samples) = self
+            .samples(kind, day, account)
+            .filter(|_| kind != AlertKind::AwardToSelf)
         else {
             // Rare activity has no usual level of its own.
             let limit = match kind {
                 AlertKind::AwardToSelf => 0,
                 AlertKind::HighRefunds => median(self.totals.clone()).saturating_mul(3),
-                AlertKind::HighReversals => median(self.samples(AlertKind::HighAwards, day, account)?),
+                AlertKind::HighReversals => {
+                    median(self.samples(AlertKind::HighAwards, day, account)?)
+                }
                 _ => return None,
             };
             return (value > limit).then_some(0);
         };
         let usual = median(samples.clone());
         let spread = median(samples.iter().map(|sum| sum.abs_diff(usual)).collect());
-        (value > usual.saturating_mul(3).max(usual.saturating_add(spread.saturating_mul(6)))).then_some(usual)
+        (value
+            > usual
+                .saturating_mul(3)
+                .max(usual.saturating_add(spread.saturating_mul(6))))
+        .then_some(usual)
     }
 
     /// Returns the alerts of the last week, newest first.
     pub(crate) fn alerts(&self, now_ms: u64) -> Vec<Alert> {
         let is_recent = |day: u64| day + CHECKED_DAYS > now_ms / DAY_MS;
-        let high = self.sums.iter().filter(|((_, day, _), _)| is_recent(*day)).filter_map(
-            |(&(kind, day, account), &value)| {
+        let high = self
+            .sums
+            .iter()
+            .filter(|((_, day, _), _)| is_recent(*day))
+            .filter_map(|(&(kind, day, account), &value)| {
                 Some(Alert {
                     day_ms: day * DAY_MS,
                     kind,
@@ -160,13 +188,20 @@ impl Activity {
                     value,
                     usual: self.exceeded(kind, day, account, value)?,
                 })
-            },
-        );
-        let repeated = self.buyers.iter().filter_map(|(&account, &[shipped, value, day])| {
-            let alert =
-                Alert { day_ms: day * DAY_MS, kind: AlertKind::RepeatedRefunds, account, value, usual: 0 };
-            (value >= 3 && 2 * value > shipped && is_recent(day)).then_some(alert)
-        });
+            });
+        let repeated = self
+            .buyers
+            .iter()
+            .filter_map(|(&account, &[shipped, value, day])| {
+                let alert = Alert {
+                    day_ms: day * DAY_MS,
+                    kind: AlertKind::RepeatedRefunds,
+                    account,
+                    value,
+                    usual: 0,
+                };
+                (value >= 3 && 2 * value > shipped && is_recent(day)).then_some(alert)
+            });
         let mut all = Vec::from_iter(high.chain(repeated));
         all.sort_by_key(|alert| std::cmp::Reverse(alert.day_ms));
         all
@@ -182,16 +217,30 @@ mod tests {
         let [quiet, busy, new] = [1, 2, 3].map(|byte| AccountId([byte; 32]));
         let mut activity = Activity::default();
         for day in 0..=30 {
-            activity.add(AlertKind::HighAwards, day * DAY_MS, quiet, 90 + day % 3 * 10);
-            activity.add(AlertKind::HighAwards, day * DAY_MS, busy, 1000 + day % 7 * 200);
+            activity.add(
+                AlertKind::HighAwards,
+                day * DAY_MS,
+                quiet,
+                90 + day % 3 * 10,
+            );
+            activity.add(
+                AlertKind::HighAwards,
+                day * DAY_MS,
+                busy,
+                1000 + day % 7 * 200,
+            );
         }
         assert_eq!(activity.alerts(30 * DAY_MS), []);
         activity.add(AlertKind::HighAwards, 30 * DAY_MS, quiet, 300);
         activity.add(AlertKind::HighAwards, 29 * DAY_MS, new, 50_000);
         activity.add(AlertKind::HighReversals, 28 * DAY_MS, busy, 5000);
         activity.add(AlertKind::HighReversals, 28 * DAY_MS, quiet, 20);
-        let found =
-            Vec::from_iter(activity.alerts(30 * DAY_MS).iter().map(|alert| (alert.account, alert.value)));
+        let found = Vec::from_iter(
+            activity
+                .alerts(30 * DAY_MS)
+                .iter()
+                .map(|alert| (alert.account, alert.value)),
+        );
         assert_eq!(found, [(quiet, 390), (new, 50_000), (busy, 5000)]);
         assert_eq!(activity.alerts(37 * DAY_MS), []);
     }

@@ -21,7 +21,9 @@ pub struct Purchase {
 }
 
 /// A group of customers. A customer is in the first group that fits its scores.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "CustomerSegment")]
 #[non_exhaustive]
@@ -79,7 +81,8 @@ pub struct SegmentTotal {
 }
 
 fn fifth(sorted: &[u64], own: u64) -> u8 {
-    let ranks = sorted.partition_point(|other| *other < own) + sorted.partition_point(|other| *other <= own);
+    let ranks = sorted.partition_point(|other| *other < own)
+        + sorted.partition_point(|other| *other <= own);
     (1 + 5 * ranks / (2 * sorted.len())) as u8
 }
 
@@ -97,21 +100,34 @@ pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
         all.sort_unstable();
         all
     });
-    let mut all = Vec::from_iter(buyers.into_iter().map(|(account, [last_ms, orders, spent])| {
-        let days = now_ms.saturating_sub(last_ms) / DAY_MS;
-        let recency = 5 - [30, 60, 120, 240].partition_point(|limit| *limit <= days) as u8;
-        let frequency = fifth(&by_orders, orders);
-        let value = fifth(&by_value, spent);
-        let segment = match (recency, frequency, value) {
-            (4.., ..) if orders == 1 => Segment::Newcomer,
-            (4.., 4.., 4..) => Segment::Champion,
-            (3.., 3.., _) if orders > 1 => Segment::Loyal,
-            (3.., ..) => Segment::Occasional,
-            (_, 4.., _) | (_, _, 4..) => Segment::AtRisk,
-            _ => Segment::Dormant,
-        };
-        CustomerScore { account, days, orders, spent, recency, frequency, value, segment }
-    }));
+    let mut all = Vec::from_iter(
+        buyers
+            .into_iter()
+            .map(|(account, [last_ms, orders, spent])| {
+                let days = now_ms.saturating_sub(last_ms) / DAY_MS;
+                let recency = 5 - [30, 60, 120, 240].partition_point(|limit| *limit <= days) as u8;
+                let frequency = fifth(&by_orders, orders);
+                let value = fifth(&by_value, spent);
+                let segment = match (recency, frequency, value) {
+                    (4.., ..) if orders == 1 => Segment::Newcomer,
+                    (4.., 4.., 4..) => Segment::Champion,
+                    (3.., 3.., _) if orders > 1 => Segment::Loyal,
+                    (3.., ..) => Segment::Occasional,
+                    (_, 4.., _) | (_, _, 4..) => Segment::AtRisk,
+                    _ => Segment::Dormant,
+                };
+                CustomerScore {
+                    account,
+                    days,
+                    orders,
+                    spent,
+                    recency,
+                    frequency,
+                    value,
+                    segment,
+                }
+            }),
+    );
     all.sort_by_key(|score| std::cmp::Reverse(score.spent));
     all
 }
@@ -119,8 +135,19 @@ pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
 /// Sums the customers of each segment that has any.
 pub fn segments(scores: &[CustomerScore]) -> Vec<SegmentTotal> {
     let mut all = BTreeMap::new();
-    for &CustomerScore { segment, orders, spent, .. } in scores {
-        let total = all.entry(segment).or_insert(SegmentTotal { segment, customers: 0, orders: 0, spent: 0 });
+    for &CustomerScore {
+        segment,
+        orders,
+        spent,
+        ..
+    } in scores
+    {
+        let total = all.entry(segment).or_insert(SegmentTotal {
+            segment,
+            customers: 0,
+            orders: 0,
+            spent: 0,
+        });
         total.customers += 1;
         total.orders += orders;
         total.spent = total.spent.saturating_add(spent);
@@ -141,27 +168,38 @@ pub struct Cohort {
 impl Cohort {
     /// Returns the percentage of the cohort that ordered in each later month.
     pub fn retention(&self) -> impl Iterator<Item = u64> {
-        self.active.iter().skip(1).map(|count| 100 * count / self.active[0])
+        self.active
+            .iter()
+            .skip(1)
+            .map(|count| 100 * count / self.active[0])
     }
 }
 
 fn month_of(at_ms: u64) -> usize {
-    let at = time::UtcDateTime::from_unix_timestamp((at_ms / 1000) as i64).unwrap_or(time::UtcDateTime::MAX);
+    let at = time::UtcDateTime::from_unix_timestamp((at_ms / 1000) as i64)
+        .unwrap_or(time::UtcDateTime::MAX);
     at.year() as usize * 12 + usize::from(u8::from(at.month())) - 1
 }
 
 /// Returns the cohorts, oldest first.
 pub fn cohorts(purchases: &[Purchase], now_ms: u64) -> Vec<Cohort> {
-    let visits =
-        BTreeSet::from_iter(purchases.iter().map(|one| (month_of(one.at_ms.min(now_ms)), one.buyer)));
+    let visits = BTreeSet::from_iter(
+        purchases
+            .iter()
+            .map(|one| (month_of(one.at_ms.min(now_ms)), one.buyer)),
+    );
     let mut firsts = BTreeMap::new();
     let mut all = BTreeMap::new();
     for (month, buyer) in visits {
         let first = *firsts.entry(buyer).or_insert(month);
-        all.entry(first).or_insert_with(|| vec![0; month_of(now_ms) - first + 1])[month - first] += 1;
+        all.entry(first)
+            .or_insert_with(|| vec![0; month_of(now_ms) - first + 1])[month - first] += 1;
     }
     all.into_iter()
-        .map(|(first, active)| Cohort { month: format!("{}-{:02}", first / 12, first % 12 + 1), active })
+        .map(|(first, active)| Cohort {
+            month: format!("{}-{:02}", first / 12, first % 12 + 1),
+            active,
+        })
         .collect()
 }
 
@@ -171,20 +209,43 @@ mod tests {
 
     #[test]
     fn customers_fall_into_their_segments_and_cohorts() {
-        let orders = [(1, 0, 9), (1, 140, 9), (1, 141, 9), (2, 30, 90), (3, 31, 1), (4, 149, 2), (5, 60, 3)];
+        let orders = [
+            (1, 0, 9),
+            (1, 140, 9),
+            (1, 141, 9),
+            (2, 30, 90),
+            (3, 31, 1),
+            (4, 149, 2),
+            (5, 60, 3),
+        ];
         let all = orders.map(|(buyer, day, value)| Purchase {
             buyer: AccountId([buyer; 32]),
             at_ms: day * DAY_MS,
             value,
             products: Vec::new(),
         });
-        let found =
-            Vec::from_iter(scores(&all, 151 * DAY_MS).iter().map(|one| (one.account.0[0], one.segment)));
+        let found = Vec::from_iter(
+            scores(&all, 151 * DAY_MS)
+                .iter()
+                .map(|one| (one.account.0[0], one.segment)),
+        );
         use Segment::*;
-        assert_eq!(found, [(2, AtRisk), (1, Champion), (5, Occasional), (4, Newcomer), (3, Dormant)]);
+        assert_eq!(
+            found,
+            [
+                (2, AtRisk),
+                (1, Champion),
+                (5, Occasional),
+                (4, Newcomer),
+                (3, Dormant)
+            ]
+        );
         assert_eq!(
             cohorts(&all, 151 * DAY_MS)[0],
-            Cohort { month: "1970-01".into(), active: vec![2, 0, 0, 0, 1, 0] }
+            Cohort {
+                month: "1970-01".into(),
+                active: vec![2, 0, 0, 0, 1, 0]
+            }
         );
     }
 }

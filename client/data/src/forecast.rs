@@ -46,8 +46,9 @@ impl RedemptionForecast {
         let tested = 7..history.len();
         let actual: u128 = tested.clone().map(|day| u128::from(history[day])).sum();
         let error = |weeks| {
-            let errors =
-                tested.clone().map(|day| u128::from(history[day].abs_diff(expected(history, day, weeks))));
+            let errors = tested
+                .clone()
+                .map(|day| u128::from(history[day].abs_diff(expected(history, day, weeks))));
             (100 * errors.sum::<u128>())
                 .checked_div(actual)
                 .map(|percent| percent.try_into().unwrap_or(u64::MAX))
@@ -71,11 +72,20 @@ mod tests {
 
     #[test]
     fn each_day_is_forecast_only_from_earlier_weeks() {
-        let history = [10, 30, 20].map(|saturday| [0, 0, 0, 0, 0, saturday, 25]).concat();
+        let history = [10, 30, 20]
+            .map(|saturday| [0, 0, 0, 0, 0, saturday, 25])
+            .concat();
         let forecast = RedemptionForecast::new(&history, 0);
-        assert_eq!(Vec::from_iter(forecast.days.iter().map(|day| day.units)), [0, 0, 0, 0, 0, 20, 25]);
         assert_eq!(
-            (forecast.tested_days, forecast.error_percent, forecast.naive_error_percent),
+            Vec::from_iter(forecast.days.iter().map(|day| day.units)),
+            [0, 0, 0, 0, 0, 20, 25]
+        );
+        assert_eq!(
+            (
+                forecast.tested_days,
+                forecast.error_percent,
+                forecast.naive_error_percent
+            ),
             (14, Some(20), Some(30))
         );
         assert_eq!(RedemptionForecast::new(&history[..6], 0).days, []);

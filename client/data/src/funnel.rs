@@ -45,6 +45,7 @@ impl Funnel {
     /// Returns each state with its orders, and their percentage of all placed orders.
     pub fn rows(mut self) -> [(OrderState, u64, u64); 9] {
         let placed = self.placed.max(1);
-        self.counts().map(|(state, count)| (state, *count, 100 * *count / placed))
+        self.counts()
+            .map(|(state, count)| (state, *count, 100 * *count / placed))
     }
 }

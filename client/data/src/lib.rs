@@ -14,7 +14,9 @@ mod read;
 mod together;
 
 pub use alerts::{Alert, AlertKind};
-pub use customers::{Cohort, CustomerScore, Purchase, Segment, SegmentTotal, cohorts, scores, segments};
+pub use customers::{
+    Cohort, CustomerScore, Purchase, Segment, SegmentTotal, cohorts, scores, segments,
+};
 pub use export::{Destination, ExportError, Exported, Scope, export};
 pub use forecast::{DayForecast, RedemptionForecast};
 pub use funnel::Funnel;

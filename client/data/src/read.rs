@@ -46,20 +46,27 @@ fn days_ago(days: u64) -> u64 {
 
 /// Returns the entries of a till's transaction that had an effect, each with its units.
 fn entries(unsigned: &Unsigned, receipt: &Receipt, of: AccountId) -> Option<Vec<(Change, u64)>> {
-    let Act::Record { merchant, entries } = Act::of(&unsigned.body)? else { return None };
+    let Act::Record { merchant, entries } = Act::of(&unsigned.body)? else {
+        return None;
+    };
     let results = Event::of(receipt).filter_map(|event| match event {
         Event::Recorded { units, .. } => Some(Some(units)),
         Event::Repeated { .. } => Some(None),
         _ => None,
     });
     (merchant == of).then(|| {
-        entries.into_iter().zip(results).filter_map(|(entry, units)| Some((entry.change, units?))).collect()
+        entries
+            .into_iter()
+            .zip(results)
+            .filter_map(|(entry, units)| Some((entry.change, units?)))
+            .collect()
     })
 }
 
 /// The claim of a voucher burns a debt, and the council burns the points of a retired listing.
 fn is_no_redemption(unsigned: &Unsigned) -> bool {
-    unsigned.sender == wmall_ledger::council() || matches!(Act::of(&unsigned.body), Some(Act::Claim { .. }))
+    unsigned.sender == wmall_ledger::council()
+        || matches!(Act::of(&unsigned.body), Some(Act::Claim { .. }))
 }
 
 impl Insights<'_> {
@@ -69,12 +76,21 @@ impl Insights<'_> {
         let mut count = 0;
         let mut until_ms = u64::MAX;
         // The list is oldest first, so it is read in windows from the present backwards.
-        for from_ms in [1, 7].into_iter().chain((30..400).step_by(30)).map(days_ago).chain([0]) {
+        for from_ms in [1, 7]
+            .into_iter()
+            .chain((30..400).step_by(30))
+            .map(days_ago)
+            .chain([0])
+        {
             let whole = result.len();
             let mut fits = true;
             let visit = |closed_ms, OrderDetails { order, lines, .. }| {
                 let at_ms = order.entered_ms(OrderState::Placed).unwrap_or(closed_ms);
-                let products = lines.iter().filter(|line| line.kept() > 0).map(|line| line.product).collect();
+                let products = lines
+                    .iter()
+                    .filter(|line| line.kept() > 0)
+                    .map(|line| line.product)
+                    .collect();
                 result.extend((order.kept() > 0).then(|| Purchase {
                     buyer: order.buyer,
                     at_ms,
@@ -85,23 +101,38 @@ impl Insights<'_> {
                 fits = count <= MAX_LINES && result.len() <= MAX_PURCHASES;
                 fits
             };
-            self.chain.each_sale(self.merchant, from_ms..until_ms, 0, visit).await?;
+            self.chain
+                .each_sale(self.merchant, from_ms..until_ms, 0, visit)
+                .await?;
             if !fits {
                 result.truncate(whole);
-                return Ok(Recent { result, cut_ms: Some(until_ms.min(now_ms())) });
+                return Ok(Recent {
+                    result,
+                    cut_ms: Some(until_ms.min(now_ms())),
+                });
             }
             until_ms = from_ms;
         }
-        Ok(Recent { result, cut_ms: None })
+        Ok(Recent {
+            result,
+            cut_ms: None,
+        })
     }
 
     /// Visits the orders that were placed since a time, newest first. Returns the time at which it stopped early.
-    async fn orders(self, since_ms: u64, mut visit: impl FnMut(&Order)) -> Result<Option<u64>, ChainError> {
+    async fn orders(
+        self,
+        since_ms: u64,
+        mut visit: impl FnMut(&Order),
+    ) -> Result<Option<u64>, ChainError> {
         let placed_ms = |order: &Order| order.entered_ms(OrderState::Placed).unwrap_or(0);
         let mut last = None::<Order>;
         for _ in 0..MAX_PAGES {
-            let query =
-                Query::Orders { merchant: self.merchant, only_open: false, before: last.map(|last| last.id) };
+            let query = Query::Orders {
+                merchant: self.merchant,
+                only_open: false,
+                before: last.map(|last| last.id),
+            };
             let mut page: Vec<Order> = self.chain.mall(query).await?;
             page.retain(|order| placed_ms(order) >= since_ms);
             page.iter().for_each(&mut visit);
@@ -130,9 +161,15 @@ impl Insights<'_> {
                 if oldest_ms < since_ms {
                     return Ok(None);
                 }
-                let transaction =
-                    entry.transaction.map(|bytes| decode::<Transaction>(&bytes.0)).transpose()?;
-                visit(oldest_ms, transaction.as_ref().map(|sent| &sent.unsigned), &decode(&entry.receipt.0)?);
+                let transaction = entry
+                    .transaction
+                    .map(|bytes| decode::<Transaction>(&bytes.0))
+                    .transpose()?;
+                visit(
+                    oldest_ms,
+                    transaction.as_ref().map(|sent| &sent.unsigned),
+                    &decode(&entry.receipt.0)?,
+                );
             }
             let Some(next) = page.next else {
                 let first = if page.first_indexed > 1 {
@@ -150,7 +187,9 @@ impl Insights<'_> {
     /// Returns the funnel of the orders that were placed today and on the `days` before.
     pub async fn funnel(self, days: u64) -> Result<Recent<Funnel>, ChainError> {
         let mut result = Funnel::default();
-        let cut_ms = self.orders(days_ago(days), |order| result.add(order)).await?;
+        let cut_ms = self
+            .orders(days_ago(days), |order| result.add(order))
+            .await?;
         Ok(Recent { result, cut_ms })
     }
 
@@ -166,18 +205,28 @@ impl Insights<'_> {
                     .filter(|(change, _)| matches!(change, Change::Redeem { .. }))
                     .fold(*sum, |sum, (_, units)| sum.saturating_add(*units)),
                 None if unsigned.is_some_and(is_no_redemption) => *sum,
-                None => receipt.ledger_events().fold(*sum, |sum, event| match event {
-                    LedgerEvent::Burn { asset, units, .. } if asset == points => sum.saturating_add(units),
-                    _ => sum,
-                }),
+                None => receipt
+                    .ledger_events()
+                    .fold(*sum, |sum, event| match event {
+                        LedgerEvent::Burn { asset, units, .. } if asset == points => {
+                            sum.saturating_add(units)
+                        }
+                        _ => sum,
+                    }),
             };
         };
-        let cut_ms = self.feed(Feed::Supply(points.0), days_ago(FORECAST_DAYS + 1), visit).await?;
+        let cut_ms = self
+            .feed(Feed::Supply(points.0), days_ago(FORECAST_DAYS + 1), visit)
+            .await?;
         let today = now_ms() / DAY_MS;
         // The oldest day may be incomplete.
         let first = days.keys().next().map_or(today, |oldest| oldest + 1);
-        let history = Vec::from_iter((first..today).map(|day| days.get(&day).copied().unwrap_or(0)));
-        Ok(Recent { result: RedemptionForecast::new(&history, today * DAY_MS), cut_ms })
+        let history =
+            Vec::from_iter((first..today).map(|day| days.get(&day).copied().unwrap_or(0)));
+        Ok(Recent {
+            result: RedemptionForecast::new(&history, today * DAY_MS),
+            cut_ms,
+        })
     }
 
     /// Returns the alerts of the last seven days, newest first. A validator must keep a transaction index.
@@ -190,19 +239,43 @@ impl Insights<'_> {
                 activity.add_entry(at_ms, unsigned.sender, &change, units);
             }
         };
-        let feed_cut =
-            self.feed(Feed::Account(merchant.into()), days_ago(CHECKED_DAYS + USUAL_DAYS), visit).await?;
-        let orders_cut = self.orders(days_ago(90), |order| activity.add_order(order)).await?;
+        let feed_cut = self
+            .feed(
+                Feed::Account(merchant.into()),
+                days_ago(CHECKED_DAYS + USUAL_DAYS),
+                visit,
+            )
+            .await?;
+        let orders_cut = self
+            .orders(days_ago(90), |order| activity.add_order(order))
+            .await?;
         let mut before = None;
-        for _ in 0..if self.chain.protocol().await? >= 4 { MAX_PAGES } else { 0 } {
-            let page: Vec<StockRecord> = self.chain.mall(Query::StockRecords { merchant, before }).await?;
-            for record in page.iter().filter(|record| record.movement == Movement::WriteOff) {
-                let units = record.lines.iter().map(|line| u64::from(line.quantity)).sum();
+        for _ in 0..if self.chain.protocol().await? >= 4 {
+            MAX_PAGES
+        } else {
+            0
+        } {
+            let page: Vec<StockRecord> = self
+                .chain
+                .mall(Query::StockRecords { merchant, before })
+                .await?;
+            for record in page
+                .iter()
+                .filter(|record| record.movement == Movement::WriteOff)
+            {
+                let units = record
+                    .lines
+                    .iter()
+                    .map(|line| u64::from(line.quantity))
+                    .sum();
                 activity.add(AlertKind::HighWriteOffs, record.at_ms, record.by, units);
             }
             let Some(last) = page.last() else { break };
             before = Some(last.number);
         }
-        Ok(Recent { result: activity.alerts(now_ms()), cut_ms: feed_cut.max(orders_cut) })
+        Ok(Recent {
+            result: activity.alerts(now_ms()),
+            cut_ms: feed_cut.max(orders_cut),
+        })
     }
 }

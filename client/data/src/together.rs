@@ -27,7 +27,10 @@ impl BoughtTogether {
         for (index, purchase) in (0..).zip(&mut purchases) {
             purchase.products.sort_unstable();
             purchase.products.dedup();
-            purchase.products.iter().for_each(|product| with.entry(*product).or_default().push(index));
+            purchase
+                .products
+                .iter()
+                .for_each(|product| with.entry(*product).or_default().push(index));
         }
         Self { purchases, with }
     }
@@ -46,16 +49,20 @@ impl BoughtTogether {
     pub fn with(&self, product: u32, count: usize) -> Vec<u32> {
         let mut pairs = HashMap::new();
         for index in self.with.get(&product).into_iter().flatten() {
-            let Purchase { buyer, products, .. } = &self.purchases[*index as usize];
+            let Purchase {
+                buyer, products, ..
+            } = &self.purchases[*index as usize];
             for other in products.iter().filter(|other| **other != product) {
                 let (buyers, last) = pairs.entry(*other).or_insert((0, None));
                 *buyers += u32::from(last.replace(buyer) != Some(buyer));
             }
         }
-        let frequent = pairs.into_iter().filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS);
-        let mut ranked = Vec::from_iter(
-            frequent.map(|(id, (buyers, _))| (f64::from(buyers) / (self.with[&id].len() as f64).sqrt(), id)),
-        );
+        let frequent = pairs
+            .into_iter()
+            .filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS);
+        let mut ranked = Vec::from_iter(frequent.map(|(id, (buyers, _))| {
+            (f64::from(buyers) / (self.with[&id].len() as f64).sqrt(), id)
+        }));
         ranked.sort_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
         ranked.iter().take(count).map(|(_, id)| *id).collect()
     }
@@ -73,8 +80,13 @@ mod tests {
             value: 1,
             products: products.into(),
         };
-        let all = (0..5)
-            .flat_map(|buyer| [order(buyer, &[1, 2, 3]), order(buyer, &[2]), order(buyer.min(3), &[1, 4])]);
+        let all = (0..5).flat_map(|buyer| {
+            [
+                order(buyer, &[1, 2, 3]),
+                order(buyer, &[2]),
+                order(buyer.min(3), &[1, 4]),
+            ]
+        });
         assert_eq!(BoughtTogether::new(all.collect()).with(1, 9), [3, 2]);
     }
 }

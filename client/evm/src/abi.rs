@@ -52,12 +52,18 @@ pub(crate) fn call(signature: &str, values: &[Value]) -> Vec<u8> {
 }
 
 pub(crate) fn words<const N: usize>(output: &[u8]) -> Result<[Word; N]> {
-    output.as_chunks().0.try_into().map_err(|_| EvmError::NoContract)
+    output
+        .as_chunks()
+        .0
+        .try_into()
+        .map_err(|_| EvmError::NoContract)
 }
 
 /// Saturates, since a balance can have 256 bits.
 pub(crate) fn to_number(word: Word) -> u64 {
-    word.iter().fold(0, |number, byte| number.saturating_mul(256).saturating_add((*byte).into()))
+    word.iter().fold(0, |number, byte| {
+        number.saturating_mul(256).saturating_add((*byte).into())
+    })
 }
 
 pub(crate) fn to_address(word: Word) -> EvmAddress {

@@ -70,11 +70,22 @@ impl Config {
     /// Reads the file, with overrides from the environment.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
         let mut config: Self = load(file)?;
-        if ![config.poll_ms, config.resend_ms].iter().all(|ms| (100..=300_000).contains(ms)) {
+        if ![config.poll_ms, config.resend_ms]
+            .iter()
+            .all(|ms| (100..=300_000).contains(ms))
+        {
             let why = "`poll` and `resend` must be between 100ms and 5m".into();
-            return Err(ConfigError::Invalid { path: file.display().to_string(), why });
+            return Err(ConfigError::Invalid {
+                path: file.display().to_string(),
+                why,
+            });
         }
-        for path in [&mut config.client, &mut config.key, &mut config.evm_key, &mut config.rpc_file] {
+        for path in [
+            &mut config.client,
+            &mut config.key,
+            &mut config.evm_key,
+            &mut config.rpc_file,
+        ] {
             beside(file, path);
         }
         config.ops.iter_mut().for_each(|ops| ops.beside(file));

@@ -39,7 +39,11 @@ pub enum Role {
 impl Role {
     /// Returns the role's name in logs and metrics.
     pub fn name(self) -> &'static str {
-        if self == Self::Signer { "evm-signer" } else { "evm-gateway" }
+        if self == Self::Signer {
+            "evm-signer"
+        } else {
+            "evm-gateway"
+        }
     }
 }
 
@@ -69,8 +73,12 @@ impl Ops for Health {
 
     fn readiness(&self) -> Readiness {
         let tasks = self.tasks.borrow();
-        let problems =
-            Vec::from_iter(tasks.values().cloned().flat_map(|pass| pass.unwrap_or_else(|why| vec![why])));
+        let problems = Vec::from_iter(
+            tasks
+                .values()
+                .cloned()
+                .flat_map(|pass| pass.unwrap_or_else(|why| vec![why])),
+        );
         match tasks.get(self.role()) {
             None => Readiness::NotReady("the first pass has not ended".into()),
             Some(Err(why)) => Readiness::NotReady(why.clone()),
@@ -86,19 +94,35 @@ impl Daemon {
         let key = KeyFile::load(&config.key).map_err(invalid)?;
         let url = wmall_runtime::text::read(&config.rpc_file)
             .map_err(|why| invalid(format!("{}: {why}", config.rpc_file.display())))?;
-        config.ops.iter().try_for_each(|ops| ops.check_files()).map_err(invalid)?;
+        config
+            .ops
+            .iter()
+            .try_for_each(|ops| ops.check_files())
+            .map_err(invalid)?;
         let wallet = Wallet {
             max_fee_gwei: config.max_fee_gwei,
             patience: Duration::from_millis(config.resend_ms),
             replaces_pending: true,
-            ..Wallet::new(Node::new(&url, config.allow_plain_http)?, EvmKey::load(&config.evm_key)?)
+            ..Wallet::new(
+                Node::new(&url, config.allow_plain_http)?,
+                EvmKey::load(&config.evm_key)?,
+            )
         };
-        Ok(Self { chain, key: key.for_account(config.account.unwrap_or(key.account())), wallet, config })
+        Ok(Self {
+            chain,
+            key: key.for_account(config.account.unwrap_or(key.account())),
+            wallet,
+            config,
+        })
     }
 
     /// Returns the calls of a committee member.
     pub fn signer(&self) -> Signer<'_> {
-        Signer { chain: &self.chain, key: &self.key, wallet: &self.wallet }
+        Signer {
+            chain: &self.chain,
+            key: &self.key,
+            wallet: &self.wallet,
+        }
     }
 
     async fn repeat(
@@ -112,7 +136,9 @@ impl Daemon {
             let result = timeout(PASS_TIMEOUT, Box::pin(pass(&mut problems)))
                 .await
                 .unwrap_or(Err(invalid("a pass took over ten minutes")));
-            let outcome = result.map(|()| problems.0).map_err(|why| format!("{task}: {why}"));
+            let outcome = result
+                .map(|()| problems.0)
+                .map_err(|why| format!("{task}: {why}"));
             if health.tasks.borrow().get(task) != Some(&outcome) {
                 match &outcome {
                     Ok(problems) if problems.is_empty() => tracing::info!(task, "healthy"),
@@ -120,7 +146,9 @@ impl Daemon {
                     Err(error) => tracing::error!(task, error, "a pass failed; retrying"),
                 }
             }
-            health.tasks.send_modify(|tasks| drop(tasks.insert(task, outcome)));
+            health
+                .tasks
+                .send_modify(|tasks| drop(tasks.insert(task, outcome)));
             sleep(Duration::from_millis(self.config.poll_ms)).await;
         }
     }
@@ -131,18 +159,31 @@ impl Daemon {
         let metrics = Metrics::of_process(role.name()).map_err(invalid)?;
         let gauge = |name, help| metrics.gauge(name, help).map_err(invalid);
         let healthy = gauge("wmall_evm_healthy", "1 if the last passes had no problem.")?;
-        let finalized =
-            gauge("wmall_evm_finalized_block", "The finalized EVM block of the last complete pass.")?;
-        let queued =
-            gauge("wmall_evm_queued", "A gateway's deposits and payouts that are not final on both chains.")?;
-        let health = Health { role, tasks: watch::Sender::default() };
+        let finalized = gauge(
+            "wmall_evm_finalized_block",
+            "The finalized EVM block of the last complete pass.",
+        )?;
+        let queued = gauge(
+            "wmall_evm_queued",
+            "A gateway's deposits and payouts that are not final on both chains.",
+        )?;
+        let health = Health {
+            role,
+            tasks: watch::Sender::default(),
+        };
         Telemetry::new(health.clone(), metrics)
             .serve(self.config.ops.clone(), shutdown.clone())
             .await
             .map_err(invalid)?;
 
-        let mut queue =
-            Queue::load(directory, format!("{} {}", Hex(self.chain.genesis().id().0.0), self.key.account()));
+        let mut queue = Queue::load(
+            directory,
+            format!(
+                "{} {}",
+                Hex(self.chain.genesis().id().0.0),
+                self.key.account()
+            ),
+        );
         let mut saved = queue.clone();
         let working = self.repeat(&health, role.name(), async |problems| {
             let block = match role {
@@ -154,8 +195,15 @@ impl Daemon {
                         .await
                 }
             };
-            set(&queued, (queue.deposits.open.len() + queue.payouts.open.len()) as u64);
-            if queue != saved && problems.note("cannot write queue.json", queue.save(directory)).is_some() {
+            set(
+                &queued,
+                (queue.deposits.open.len() + queue.payouts.open.len()) as u64,
+            );
+            if queue != saved
+                && problems
+                    .note("cannot write queue.json", queue.save(directory))
+                    .is_some()
+            {
                 saved = queue.clone();
             }
             block.map(|number| set(&finalized, number))
@@ -164,7 +212,9 @@ impl Daemon {
         let relaying = async {
             if role == Role::Signer && self.config.relay {
                 let pass = async |problems: &mut Problems| {
-                    relay(&self.chain, &self.wallet, None).await.map(|done| problems.0 = done.problems)
+                    relay(&self.chain, &self.wallet, None)
+                        .await
+                        .map(|done| problems.0 = done.problems)
                 };
                 self.repeat(&health, "relay", pass).await;
             }
@@ -177,13 +227,19 @@ impl Daemon {
             }
         };
         supervisor::ready();
-        shutdown.or(async { tokio::join!(working, relaying, self.report(&health), watching) }).await;
+        shutdown
+            .or(async { tokio::join!(working, relaying, self.report(&health), watching) })
+            .await;
         Ok(())
     }
 
     /// Tells the ledger whether the daemon is healthy, for `wmall health`.
     async fn report(&self, health: &Health) {
-        let _ = health.tasks.subscribe().wait_for(|tasks| tasks.contains_key(health.role())).await;
+        let _ = health
+            .tasks
+            .subscribe()
+            .wait_for(|tasks| tasks.contains_key(health.role()))
+            .await;
         let mut last: Option<(Instant, bool)> = None;
         let pass = async |_: &mut Problems| {
             let is_healthy = health.readiness() == Readiness::Ready;

@@ -48,10 +48,14 @@ impl Revert {
             ("OutsideLimits()", Self::OutsideLimits),
             ("Underfunded()", Self::Underfunded),
             ("InexactCoin()", Self::InexactCoin),
-            ("ERC20InsufficientBalance(address,uint256,uint256)", Self::Underfunded),
+            (
+                "ERC20InsufficientBalance(address,uint256,uint256)",
+                Self::Underfunded,
+            ),
         ];
-        let found =
-            known.into_iter().find(|(signature, _)| data.starts_with(&keccak(signature.as_bytes())[..4]));
+        let found = known
+            .into_iter()
+            .find(|(signature, _)| data.starts_with(&keccak(signature.as_bytes())[..4]));
         found.map_or(Self::Other, |(_, revert)| revert)
     }
 }
@@ -91,17 +95,23 @@ impl EvmError {
     /// Returns the code that programs match on, and what to try.
     pub fn code_and_hint(&self) -> (&'static str, &'static str) {
         match self {
-            Self::Unreachable(_) | Self::Rejected(_) | Self::OtherChain { .. } | Self::NoContract => {
-                ("evm_node", "check the node's URL, and that the node is in sync")
-            }
-            Self::Reverted(_) | Self::Failed(_) => {
-                ("evm_reverted", "`wmall evm status` shows the state and the limits")
-            }
+            Self::Unreachable(_)
+            | Self::Rejected(_)
+            | Self::OtherChain { .. }
+            | Self::NoContract => (
+                "evm_node",
+                "check the node's URL, and that the node is in sync",
+            ),
+            Self::Reverted(_) | Self::Failed(_) => (
+                "evm_reverted",
+                "`wmall evm status` shows the state and the limits",
+            ),
             Self::NoGas(_) => ("evm_gas", "send ether to that address"),
             Self::TooExpensive(_) => ("evm_gas", "wait, or raise --max-fee-gwei"),
-            Self::InDoubt { .. } => {
-                ("evm_pending", "do not pay again until a block explorer shows what used that nonce")
-            }
+            Self::InDoubt { .. } => (
+                "evm_pending",
+                "do not pay again until a block explorer shows what used that nonce",
+            ),
             Self::Ledger(_) | Self::Invalid(_) => ("refused", "see docs/guides/evm.md"),
         }
     }
@@ -131,10 +141,13 @@ impl Problems {
     const MAX: usize = 16;
 
     pub(crate) fn add(&mut self, problem: impl ToString) {
-        self.0.extend((self.0.len() < Self::MAX).then(|| problem.to_string()));
+        self.0
+            .extend((self.0.len() < Self::MAX).then(|| problem.to_string()));
     }
 
     pub(crate) fn note<T>(&mut self, item: impl std::fmt::Display, result: Result<T>) -> Option<T> {
-        result.map_err(|why| self.add(format!("{item}: {why}"))).ok()
+        result
+            .map_err(|why| self.add(format!("{item}: {why}")))
+            .ok()
     }
 }

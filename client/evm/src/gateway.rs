@@ -33,14 +33,28 @@ pub(crate) struct Gateway<'a> {
 
 /// Whether an error concerns one payment, and not the node or the key.
 fn is_individual(error: &EvmError) -> bool {
-    matches!(error, EvmError::Reverted(_) | EvmError::Failed(_) | EvmError::Rejected(_))
+    matches!(
+        error,
+        EvmError::Reverted(_) | EvmError::Failed(_) | EvmError::Rejected(_)
+    )
 }
 
 impl<'a> Gateway<'a> {
-    pub(crate) async fn open(chain: &'a ChainClient, key: &'a KeyFile, wallet: &'a Wallet) -> Result<Self> {
+    pub(crate) async fn open(
+        chain: &'a ChainClient,
+        key: &'a KeyFile,
+        wallet: &'a Wallet,
+    ) -> Result<Self> {
         let vault = vault_of(chain, &key.account()).await?;
         let contract = VaultContract::open(&wallet.node, &vault).await?;
-        Ok(Self { chain, key, wallet, vault, contract, finalized: wallet.node.block("finalized").await? })
+        Ok(Self {
+            chain,
+            key,
+            wallet,
+            vault,
+            contract,
+            finalized: wallet.node.block("finalized").await?,
+        })
     }
 
     /// Returns the number of the finalized block.
@@ -53,17 +67,29 @@ impl<'a> Gateway<'a> {
         problems.note("finalized EVM blocks", self.finalized.check_recent());
         let final_deposits = self.contract.status(At::Finalized).await?.deposits;
         for number in queue.deposits.advance(final_deposits) {
-            if problems.note(format!("deposit {number}"), self.credit(number).await).is_some() {
+            if problems
+                .note(format!("deposit {number}"), self.credit(number).await)
+                .is_some()
+            {
                 queue.deposits.open.remove(&number);
             }
         }
         let paid = self.contract.payouts().await?;
-        let burnt = self.chain.latest_entry(&PAYOUT_COUNTS, &self.vault.member).await?.unwrap_or(0);
+        let burnt = self
+            .chain
+            .latest_entry(&PAYOUT_COUNTS, &self.vault.member)
+            .await?
+            .unwrap_or(0);
         let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
         let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
         // A higher setting would hide a payout by a stolen key.
-        if unexplained < lost_payouts && queue.payouts.open.is_empty() && queue.payouts.next >= burnt {
-            problems.add(format!("`lost_payouts` is too high; set it to {unexplained}"));
+        if unexplained < lost_payouts
+            && queue.payouts.open.is_empty()
+            && queue.payouts.next >= burnt
+        {
+            problems.add(format!(
+                "`lost_payouts` is too high; set it to {unexplained}"
+            ));
         }
         if unexplained > lost_payouts {
             problems.add(format!("withdrawals are stopped: the ledger lacks {unexplained} of the vault's payouts; see `lost_payouts`"));
@@ -71,7 +97,10 @@ impl<'a> Gateway<'a> {
             self.take_withdrawals(owed, problems).await?;
         }
         let balance = self.backing(final_deposits).await?;
-        let books = self.chain.latest_entry(&GATEWAYS, &Position(self.vault.member.into())).await?;
+        let books = self
+            .chain
+            .latest_entry(&GATEWAYS, &Position(self.vault.member.into()))
+            .await?;
         if books.is_some_and(|books| books.attested.saturating_add(owed) > balance) {
             problems.add("the vault is worth less than the POINT that this gateway has attested");
         }
@@ -84,7 +113,11 @@ impl<'a> Gateway<'a> {
         let mut balance = latest.balance;
         for number in (final_deposits..latest.deposits).take(MAX_UNCREDITED) {
             // A reorganisation can remove the deposit meanwhile.
-            let units = self.contract.deposited(number, At::Latest).await.map_or(0, |(_, units)| units);
+            let units = self
+                .contract
+                .deposited(number, At::Latest)
+                .await
+                .map_or(0, |(_, units)| units);
             balance = balance.saturating_sub(units);
         }
         Ok(balance)
@@ -97,8 +130,23 @@ impl<'a> Gateway<'a> {
             return Ok(());
         }
         let reference = format!("{} deposit {number}", self.vault.address);
-        if self.chain.reference(&self.key.account(), &reference).await?.is_none() {
-            submit(self.chain, self.key, Act::Attest { to, units, reference }.body()).await?;
+        if self
+            .chain
+            .reference(&self.key.account(), &reference)
+            .await?
+            .is_none()
+        {
+            submit(
+                self.chain,
+                self.key,
+                Act::Attest {
+                    to,
+                    units,
+                    reference,
+                }
+                .body(),
+            )
+            .await?;
             tracing::info!(number, units, "credited a deposit");
         }
         Ok(())
@@ -114,7 +162,12 @@ impl<'a> Gateway<'a> {
     }
 
     /// Pays the withdrawals that are burnt, and returns the units that are still owed.
-    async fn pay_queued(&self, cursor: &mut Cursor, burnt: u64, problems: &mut Problems) -> Result<u64> {
+    async fn pay_queued(
+        &self,
+        cursor: &mut Cursor,
+        burnt: u64,
+        problems: &mut Problems,
+    ) -> Result<u64> {
         let mut owed = 0;
         cursor.next = cursor.next.max(self.vault.first_payout);
         for number in cursor.advance(burnt) {
@@ -142,7 +195,11 @@ impl<'a> Gateway<'a> {
         Ok(owed)
     }
 
-    async fn proven(&self, table: &Table<Position, Withdrawal>, number: u64) -> Result<Option<Withdrawal>> {
+    async fn proven(
+        &self,
+        table: &Table<Position, Withdrawal>,
+        number: u64,
+    ) -> Result<Option<Withdrawal>> {
         let at = payout_position(self.vault.member, number);
         match self.chain.table_entry(table, &at).await {
             Ok(found) => Ok(found),
@@ -173,9 +230,14 @@ impl<'a> Gateway<'a> {
         let mut paid = 0;
         for listed in self.open_withdrawals().await? {
             // The list can be ahead of the proofs, or behind them. The ledger's health reports one that stays open.
-            let Ok(Some(withdrawal)) = self.proven(&WITHDRAWALS, listed.id).await else { continue };
+            let Ok(Some(withdrawal)) = self.proven(&WITHDRAWALS, listed.id).await else {
+                continue;
+            };
             let id = withdrawal.id;
-            match problems.note(format!("withdrawal {id} waits"), self.plan(&withdrawal, owed).await) {
+            match problems.note(
+                format!("withdrawal {id} waits"),
+                self.plan(&withdrawal, owed).await,
+            ) {
                 None => {}
                 Some(None) => {
                     tracing::info!(
@@ -200,13 +262,24 @@ impl<'a> Gateway<'a> {
     /// Returns the call that pays a withdrawal, or `None` to decline it. Nothing is burnt unless the call would succeed now.
     async fn plan(
         &self,
-        Withdrawal { holder, units, reference, .. }: &Withdrawal,
+        Withdrawal {
+            holder,
+            units,
+            reference,
+            ..
+        }: &Withdrawal,
         owed: u64,
     ) -> Result<Option<Vec<u8>>> {
         let status = self.contract.status(At::Latest).await?;
-        let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else { return Ok(None) };
+        let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else {
+            return Ok(None);
+        };
         let call = pay_call(payout_id(holder, *units, reference), to, *units);
-        match self.wallet.draft(Some(self.vault.address), call.clone()).await {
+        match self
+            .wallet
+            .draft(Some(self.vault.address), call.clone())
+            .await
+        {
             Ok(_) if status.balance < owed.saturating_add(*units) => {
                 Err(invalid("earlier payouts need the vault's coins"))
             }

@@ -26,13 +26,20 @@ fn address_of(key: &VerifyingKey) -> EvmAddress {
 pub(crate) fn recover(digest: &[u8; 32], signature: &[u8]) -> Option<EvmAddress> {
     let (id, pair) = signature.split_last()?;
     let id = RecoveryId::from_byte(id.checked_sub(RECOVERY_OFFSET).filter(|id| *id < 2)?)?;
-    let pair = Signature::from_slice(pair).ok().filter(|pair| pair.normalize_s() == *pair)?;
-    VerifyingKey::recover_from_prehash(digest, &pair, id).ok().as_ref().map(address_of)
+    let pair = Signature::from_slice(pair)
+        .ok()
+        .filter(|pair| pair.normalize_s() == *pair)?;
+    VerifyingKey::recover_from_prehash(digest, &pair, id)
+        .ok()
+        .as_ref()
+        .map(address_of)
 }
 
 impl EvmKey {
     fn of(secret: [u8; 32]) -> Result<Self> {
-        SigningKey::from_slice(&secret).map(Self).map_err(|_| invalid("these digits are not a secp256k1 key"))
+        SigningKey::from_slice(&secret)
+            .map(Self)
+            .map_err(|_| invalid("these digits are not a secp256k1 key"))
     }
 
     /// Generates a random key.
@@ -42,7 +49,8 @@ impl EvmKey {
 
     /// Reads a key file. Rejects a file that other users can access.
     pub fn load(file: &Path) -> Result<Self> {
-        let why = "this is not an EVM key file; `wmall evm key import` creates one from a wallet's key";
+        let why =
+            "this is not an EVM key file; `wmall evm key import` creates one from a wallet's key";
         Self::of(read_secret(file, HEAD, why).map_err(invalid)?)
     }
 
@@ -68,8 +76,16 @@ impl std::str::FromStr for EvmKey {
     type Err = EvmError;
 
     fn from_str(text: &str) -> Result<Self> {
-        let secret = text.trim().to_ascii_lowercase().trim_start_matches("0x").parse::<Hex>();
-        Self::of(secret.map_err(|_| invalid("an EVM secret key is 64 hexadecimal digits"))?.0)
+        let secret = text
+            .trim()
+            .to_ascii_lowercase()
+            .trim_start_matches("0x")
+            .parse::<Hex>();
+        Self::of(
+            secret
+                .map_err(|_| invalid("an EVM secret key is 64 hexadecimal digits"))?
+                .0,
+        )
     }
 }
 
@@ -80,11 +96,20 @@ mod tests {
     #[test]
     fn only_the_canonical_form_of_a_signature_counts() {
         let key: EvmKey = format!("0x{:064x}\r\n", 1).parse().unwrap();
-        assert_eq!(key.address().to_string(), "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf");
+        assert_eq!(
+            key.address().to_string(),
+            "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
+        );
         let signature = key.sign(&[7; 32]);
         assert_eq!(recover(&[7; 32], &signature), Some(key.address()));
         let pair = Signature::from_slice(&signature[..64]).unwrap();
         let mirrored = Signature::from_scalars(pair.r(), -pair.s()).unwrap();
-        assert_eq!(recover(&[7; 32], &[&mirrored.to_bytes()[..], &[55 - signature[64]]].concat()), None);
+        assert_eq!(
+            recover(
+                &[7; 32],
+                &[&mirrored.to_bytes()[..], &[55 - signature[64]]].concat()
+            ),
+            None
+        );
     }
 }

@@ -31,22 +31,39 @@ pub async fn bridge(chain: &ChainClient) -> Result<Bridge> {
 
 /// Returns the bridge, the vaults and their problems, as one validator reports them.
 pub async fn overview(chain: &ChainClient) -> Result<Overview> {
-    Ok(chain.query_as("evm", json!({ "overview": { "at_ms": now_ms() } })).await?)
+    Ok(chain
+        .query_as("evm", json!({ "overview": { "at_ms": now_ms() } }))
+        .await?)
 }
 
 /// Returns a gateway's vault, proven.
 pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault> {
     let at = Position(chain.member(gateway).await?.id.into());
-    chain.table_entry(&VAULTS, &at).await?.ok_or_else(|| not_found("the gateway has no stablecoin vault"))
+    chain
+        .table_entry(&VAULTS, &at)
+        .await?
+        .ok_or_else(|| not_found("the gateway has no stablecoin vault"))
 }
 
 /// Runs a query, one time in four at a random validator, so that the nearest one cannot hide work for long.
-pub(crate) async fn find<T: DeserializeOwned>(chain: &ChainClient, module: &str, query: Value) -> Result<T> {
+pub(crate) async fn find<T: DeserializeOwned>(
+    chain: &ChainClient,
+    module: &str,
+    query: Value,
+) -> Result<T> {
     let [index] = wmall_runtime::random::bytes().map(usize::from);
     let at_random = async {
-        let validator = chain.addresses().get(index.checked_rem(4 * chain.addresses().len())?)?;
+        let validator = chain
+            .addresses()
+            .get(index.checked_rem(4 * chain.addresses().len())?)?;
         serde_json::from_value(
-            chain.dial(validator).await.ok()?.query(module.into(), query.clone()).await.ok()?,
+            chain
+                .dial(validator)
+                .await
+                .ok()?
+                .query(module.into(), query.clone())
+                .await
+                .ok()?,
         )
         .ok()
     };
@@ -63,8 +80,12 @@ pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vot
 pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransfer>> {
     let mut all = Vec::<OpenTransfer>::new();
     for pages in 1..=MAX_PAGES {
-        let from = all.last().map_or(0, |last| last.transfer.number.saturating_add(1));
-        all.extend(find::<Vec<OpenTransfer>>(chain, "evm", json!({ "open": { "from": from } })).await?);
+        let from = all
+            .last()
+            .map_or(0, |last| last.transfer.number.saturating_add(1));
+        all.extend(
+            find::<Vec<OpenTransfer>>(chain, "evm", json!({ "open": { "from": from } })).await?,
+        );
         if all.len() != pages * MAX_ATTESTATIONS {
             break;
         }
@@ -75,9 +96,15 @@ pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransf
 /// Returns once the action's success is proven.
 pub(crate) async fn submit(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<()> {
     let planner = chain.planner(key);
-    match planner.send(planner.plan(body).await?, Stage::Final).await?.acknowledged {
+    match planner
+        .send(planner.plan(body).await?, Stage::Final)
+        .await?
+        .acknowledged
+    {
         Acknowledged::Final(proof) if proof.receipt.code == 0 => Ok(()),
-        Acknowledged::Final(proof) => Err(PlanError::Failed(Rejection::of(proof.receipt.code)).into()),
+        Acknowledged::Final(proof) => {
+            Err(PlanError::Failed(Rejection::of(proof.receipt.code)).into())
+        }
         Acknowledged::Ordered(_) => Err(not_found("the transaction has no receipt yet")),
     }
 }

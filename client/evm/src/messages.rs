@@ -14,9 +14,15 @@ use crate::key::recover;
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Message<'a> {
     /// The committee with this number approves a transfer.
-    Mint { committee: u64, transfer: &'a Outbound },
+    Mint {
+        committee: u64,
+        transfer: &'a Outbound,
+    },
     /// This committee takes office by a deadline.
-    Handover { mandate: &'a Mandate, deadline_s: u64 },
+    Handover {
+        mandate: &'a Mandate,
+        deadline_s: u64,
+    },
     /// The token's pause with this number ends.
     Resume { committee: u64, pause: u64 },
 }
@@ -26,18 +32,27 @@ fn text(text: &str) -> Value {
 }
 
 pub(crate) fn signer_words(mandate: &Mandate) -> Vec<u8> {
-    encode(&Vec::from_iter(mandate.signers.iter().map(|signer| address(signer.address))))
+    encode(&Vec::from_iter(
+        mandate.signers.iter().map(|signer| address(signer.address)),
+    ))
 }
 
 /// Returns the hash by which the token names its committee.
 pub(crate) fn mandate_hash(ledger: [u8; 32], mandate: &Mandate) -> [u8; 32] {
-    Message::Handover { mandate, deadline_s: 0 }.hash(ledger)
+    Message::Handover {
+        mandate,
+        deadline_s: 0,
+    }
+    .hash(ledger)
 }
 
 impl Message<'_> {
     fn hash(self, ledger: [u8; 32]) -> [u8; 32] {
         keccak(&match self {
-            Self::Mint { committee, transfer } => encode(&[
+            Self::Mint {
+                committee,
+                transfer,
+            } => encode(&[
                 text(
                     "Mint(bytes32 ledger,uint64 committee,bytes32 id,address to,uint64 units,uint64 deadline)",
                 ),
@@ -48,7 +63,10 @@ impl Message<'_> {
                 uint(transfer.units),
                 uint(transfer.deadline_s),
             ]),
-            Self::Handover { mandate, deadline_s } => encode(&[
+            Self::Handover {
+                mandate,
+                deadline_s,
+            } => encode(&[
                 text(
                     "Handover(bytes32 ledger,uint64 committee,address[] signers,uint64 dailyLimit,uint64 minimum,uint64 deadline)",
                 ),
@@ -71,7 +89,9 @@ impl Message<'_> {
     /// Returns the digest to sign, which binds both chains and the contract.
     pub fn digest(self, ledger: [u8; 32], token: &Token) -> [u8; 32] {
         let domain = encode(&[
-            text("EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)"),
+            text(
+                "EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)",
+            ),
             text("WMALL"),
             text("1"),
             uint(token.evm_chain),
@@ -82,14 +102,26 @@ impl Message<'_> {
 }
 
 /// Returns the committee's valid signatures of a digest, in the order that the token expects.
-pub(crate) fn valid_signatures<'a>(digest: &[u8; 32], mandate: &Mandate, votes: &'a [Vote]) -> Vec<&'a [u8]> {
+pub(crate) fn valid_signatures<'a>(
+    digest: &[u8; 32],
+    mandate: &Mandate,
+    votes: &'a [Vote],
+) -> Vec<&'a [u8]> {
     let signatures = votes.iter().filter_map(|vote| vote.attestation.signature());
     let authors = BTreeMap::from_iter(
         signatures.filter_map(|signature| Some((recover(digest, signature)?, signature))),
     );
-    mandate.signers.iter().filter_map(|signer| authors.get(&signer.address).copied()).collect()
+    mandate
+        .signers
+        .iter()
+        .filter_map(|signer| authors.get(&signer.address).copied())
+        .collect()
 }
 
 pub(crate) fn certificate(digest: &[u8; 32], mandate: &Mandate, votes: &[Vote]) -> Option<Vec<u8>> {
-    Some(valid_signatures(digest, mandate, votes).get(..quorum(mandate.signers.len()))?.concat())
+    Some(
+        valid_signatures(digest, mandate, votes)
+            .get(..quorum(mandate.signers.len()))?
+            .concat(),
+    )
 }

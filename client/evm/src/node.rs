@@ -62,7 +62,9 @@ impl Mined {
             address_in(&log["address"]) == Some(contract)
                 && word(&log["topics"][0]).ok() == Some(keccak(event.as_bytes()))
         };
-        word(&self.logs.as_array()?.iter().find(is_event)?["topics"][1]).ok().map(to_number)
+        word(&self.logs.as_array()?.iter().find(is_event)?["topics"][1])
+            .ok()
+            .map(to_number)
     }
 }
 
@@ -75,11 +77,15 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 }
 
 fn digits(value: &Value) -> Result<&str> {
-    value.as_str().and_then(|text| text.strip_prefix("0x")).ok_or_else(malformed)
+    value
+        .as_str()
+        .and_then(|text| text.strip_prefix("0x"))
+        .ok_or_else(malformed)
 }
 
 fn data(value: &Value) -> Result<Vec<u8>> {
-    HEX.decode(digits(value)?.as_bytes()).map_err(|_| malformed())
+    HEX.decode(digits(value)?.as_bytes())
+        .map_err(|_| malformed())
 }
 
 fn word(value: &Value) -> Result<Word> {
@@ -99,7 +105,9 @@ fn quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
 
 fn unreachable(error: reqwest::Error) -> EvmError {
     let error = error.without_url();
-    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
+    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| {
+        error.source()
+    });
     EvmError::Unreachable(causes.last().map(ToString::to_string).unwrap_or_default())
 }
 
@@ -109,9 +117,13 @@ impl Node {
         let url = reqwest::Url::parse(url.trim())
             .map_err(|why| invalid(format!("the EVM node's URL is invalid: {why}")))?;
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local =
-            host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        let client = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none());
+        let is_local = host == "localhost"
+            || host
+                .parse::<std::net::IpAddr>()
+                .is_ok_and(|ip| ip.is_loopback());
+        let client = reqwest::Client::builder()
+            .timeout(TIMEOUT)
+            .redirect(reqwest::redirect::Policy::none());
         let client = match url.scheme() {
             "http" if is_local || allow_plain_http => client.no_proxy().tls_certs_only([]),
             "https" => client,
@@ -121,7 +133,10 @@ impl Node {
                 ));
             }
         };
-        Ok(Self { client: client.build().map_err(unreachable)?, url })
+        Ok(Self {
+            client: client.build().map_err(unreachable)?,
+            url,
+        })
     }
 
     /// Calls any method, and returns its result.
@@ -145,13 +160,13 @@ impl Node {
         match (error["code"].as_i64(), data(&error["data"])) {
             (Some(_), Ok(data)) if !data.is_empty() => Err(EvmError::Reverted(Revert::of(&data))),
             (Some(REVERTED), _) => Err(EvmError::Reverted(Revert::Other)),
-            (Some(_), _) => {
-                Err(EvmError::Rejected(format!("{:.200}", error["message"].as_str().unwrap_or_default())))
-            }
-            (None, _) => body
-                .get("result")
-                .cloned()
-                .ok_or_else(|| EvmError::Unreachable(format!("HTTP {} without a result", response.status()))),
+            (Some(_), _) => Err(EvmError::Rejected(format!(
+                "{:.200}",
+                error["message"].as_str().unwrap_or_default()
+            ))),
+            (None, _) => body.get("result").cloned().ok_or_else(|| {
+                EvmError::Unreachable(format!("HTTP {} without a result", response.status()))
+            }),
         }
     }
 
@@ -166,12 +181,18 @@ impl Node {
 
     pub(crate) async fn check_chain(&self, expected: u64) -> Result<()> {
         let found = self.chain_id().await?;
-        if found == expected { Ok(()) } else { Err(EvmError::OtherChain { expected, found }) }
+        if found == expected {
+            Ok(())
+        } else {
+            Err(EvmError::OtherChain { expected, found })
+        }
     }
 
     /// Returns the block `latest` or `finalized`.
     pub(crate) async fn block(&self, tag: &str) -> Result<Block> {
-        let block = self.request("eth_getBlockByNumber", json!([tag, false])).await?;
+        let block = self
+            .request("eth_getBlockByNumber", json!([tag, false]))
+            .await?;
         Ok(Block {
             at: At::Hash(word(&block["hash"])?),
             number: quantity(&block["number"])?,
@@ -199,7 +220,11 @@ impl Node {
                 tokio::time::sleep(Duration::from_secs(2)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(3600), wait).await.ok().flatten().ok_or(EvmError::NoContract)
+        tokio::time::timeout(Duration::from_secs(3600), wait)
+            .await
+            .ok()
+            .flatten()
+            .ok_or(EvmError::NoContract)
     }
 
     pub(crate) async fn view<const N: usize>(
@@ -214,13 +239,20 @@ impl Node {
             At::Hash(hash) => json!({ "blockHash": hex(&hash), "requireCanonical": true }),
         };
         words(&data(
-            &self.request("eth_call", json!([{ "to": contract, "data": hex(&call) }, block])).await?,
+            &self
+                .request(
+                    "eth_call",
+                    json!([{ "to": contract, "data": hex(&call) }, block]),
+                )
+                .await?,
         )?)
     }
 
     /// Returns a transaction if a block has it, or [`EvmError::Failed`].
     pub async fn mined(&self, hash: Hex) -> Result<Option<Mined>> {
-        let receipt = self.request("eth_getTransactionReceipt", json!([hex(&hash.0)])).await?;
+        let receipt = self
+            .request("eth_getTransactionReceipt", json!([hex(&hash.0)]))
+            .await?;
         if receipt.is_null() {
             return Ok(None);
         }
@@ -237,7 +269,11 @@ impl Node {
     }
 
     pub(crate) async fn input_of(&self, hash: Hex) -> Result<Vec<u8>> {
-        data(&self.request("eth_getTransactionByHash", json!([hex(&hash.0)])).await?["input"])
+        data(
+            &self
+                .request("eth_getTransactionByHash", json!([hex(&hash.0)]))
+                .await?["input"],
+        )
     }
 }
 
@@ -245,6 +281,12 @@ impl Block {
     /// Fails if the block is over an hour old.
     pub(crate) fn check_recent(&self) -> Result<()> {
         let is_old = (wmall_runtime::clock::now_ms() / 1000).saturating_sub(self.time_s) > 3600;
-        if is_old { Err(invalid("the newest is over an hour old by this machine's clock")) } else { Ok(()) }
+        if is_old {
+            Err(invalid(
+                "the newest is over an hour old by this machine's clock",
+            ))
+        } else {
+            Ok(())
+        }
     }
 }

@@ -47,11 +47,22 @@ pub(crate) struct Queue {
 impl Queue {
     pub(crate) fn load(directory: &Path, owner: String) -> Self {
         let text = wmall_runtime::text::read(&directory.join(FILE)).unwrap_or_default();
-        let stored = serde_json::from_str::<Self>(&text).ok().filter(|stored| stored.owner == owner);
-        stored.unwrap_or(Self { owner, ..Self::default() })
+        let stored = serde_json::from_str::<Self>(&text)
+            .ok()
+            .filter(|stored| stored.owner == owner);
+        stored.unwrap_or(Self {
+            owner,
+            ..Self::default()
+        })
     }
 
     pub(crate) fn save(&self, directory: &Path) -> Result<()> {
-        write_durably(directory, FILE, &serde_json::to_vec(self).map_err(invalid)?, 0o600).map_err(invalid)
+        write_durably(
+            directory,
+            FILE,
+            &serde_json::to_vec(self).map_err(invalid)?,
+            0o600,
+        )
+        .map_err(invalid)
     }
 }

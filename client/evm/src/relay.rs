@@ -30,31 +30,51 @@ pub struct Relayed {
 pub async fn approvals(chain: &ChainClient, bridge: &Bridge, transfer: &Outbound) -> Result<usize> {
     let votes = votes(chain, Matter::Approval(transfer.id)).await?;
     Ok(bridge.mandate.as_ref().map_or(0, |mandate| {
-        let digest =
-            Message::Mint { committee: mandate.number, transfer }.digest(bridge.ledger, &bridge.token);
+        let digest = Message::Mint {
+            committee: mandate.number,
+            transfer,
+        }
+        .digest(bridge.ledger, &bridge.token);
         valid_signatures(&digest, mandate, &votes).len()
     }))
 }
 
 /// Sends all that a quorum has signed, or `only` one transfer. A later pass repeats what a reorganisation has undone.
-pub async fn relay(chain: &ChainClient, wallet: &Wallet, only: Option<TransactionId>) -> Result<Relayed> {
+pub async fn relay(
+    chain: &ChainClient,
+    wallet: &Wallet,
+    only: Option<TransactionId>,
+) -> Result<Relayed> {
     let bridge = bridge(chain).await?;
     let token = TokenContract::open(&wallet.node, &bridge.token).await?;
     let mut status = token.status(At::Latest).await?;
     let mut done = Relayed::default();
-    let Some(mandate) = bridge.mandate.as_ref().filter(|mandate| mandate.number == status.committee) else {
+    let Some(mandate) = bridge
+        .mandate
+        .as_ref()
+        .filter(|mandate| mandate.number == status.committee)
+    else {
         return Ok(done);
     };
     let committee = mandate.number;
     let digest = |message: Message<'_>| message.digest(bridge.ledger, &bridge.token);
     let deadline_s = bridge.handover_deadline_s();
-    if let Some(next) =
-        bridge.next.as_ref().filter(|_| only.is_none() && wmall_runtime::clock::now_ms() / 1000 < deadline_s)
+    if let Some(next) = bridge
+        .next
+        .as_ref()
+        .filter(|_| only.is_none() && wmall_runtime::clock::now_ms() / 1000 < deadline_s)
     {
         let votes = votes(chain, Matter::Handover).await?;
-        if let [Some(old), Some(new)] = [mandate, next]
-            .map(|of| certificate(&digest(Message::Handover { mandate: next, deadline_s }), of, &votes))
-        {
+        if let [Some(old), Some(new)] = [mandate, next].map(|of| {
+            certificate(
+                &digest(Message::Handover {
+                    mandate: next,
+                    deadline_s,
+                }),
+                of,
+                &votes,
+            )
+        }) {
             // The new committee signs everything else again.
             return token
                 .hand_over(wallet, next, deadline_s, old, new)
@@ -63,8 +83,13 @@ pub async fn relay(chain: &ChainClient, wallet: &Wallet, only: Option<Transactio
         }
     }
     if status.is_paused {
-        let message = digest(Message::Resume { committee, pause: status.pauses });
-        if let Some(signatures) = certificate(&message, mandate, &votes(chain, Matter::Resumption).await?) {
+        let message = digest(Message::Resume {
+            committee,
+            pause: status.pauses,
+        });
+        if let Some(signatures) =
+            certificate(&message, mandate, &votes(chain, Matter::Resumption).await?)
+        {
             token.resume(wallet, signatures).await?;
             status.is_paused = false;
             done.sent += 1;
@@ -72,12 +97,23 @@ pub async fn relay(chain: &ChainClient, wallet: &Wallet, only: Option<Transactio
     }
     let is_open = !status.is_paused && bridge.open_mandate().is_some();
     let mut problems = Problems::default();
-    for OpenTransfer { transfer, votes, .. } in &open_transfers(chain).await? {
-        if only.is_some_and(|id| id != transfer.id) || token.is_minted(transfer.id, At::Latest).await? {
+    for OpenTransfer {
+        transfer, votes, ..
+    } in &open_transfers(chain).await?
+    {
+        if only.is_some_and(|id| id != transfer.id)
+            || token.is_minted(transfer.id, At::Latest).await?
+        {
             continue;
         }
-        let message = digest(Message::Mint { committee, transfer });
-        let Some(signatures) = is_open.then(|| certificate(&message, mandate, votes)).flatten() else {
+        let message = digest(Message::Mint {
+            committee,
+            transfer,
+        });
+        let Some(signatures) = is_open
+            .then(|| certificate(&message, mandate, votes))
+            .flatten()
+        else {
             done.waiting += 1;
             continue;
         };
@@ -93,5 +129,8 @@ pub async fn relay(chain: &ChainClient, wallet: &Wallet, only: Option<Transactio
             Err(why) => return Err(why),
         }
     }
-    Ok(Relayed { problems: problems.0, ..done })
+    Ok(Relayed {
+        problems: problems.0,
+        ..done
+    })
 }

@@ -2,8 +2,8 @@
 
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::evm::{
-    Act, Attestation, BURNS, Bridge, MAX_ATTESTATIONS, Mandate, OpenTransfer, Progress, Signatory, TRANSFERS,
-    Token, Vote,
+    Act, Attestation, BURNS, Bridge, MAX_ATTESTATIONS, Mandate, OpenTransfer, Progress, Signatory,
+    TRANSFERS, Token, Vote,
 };
 use wmall_chain_runtime::show_trimmed;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
@@ -37,19 +37,31 @@ struct View<'a> {
 
 impl Signer<'_> {
     fn sign(&self, bridge: &Bridge, message: Message<'_>) -> Vec<u8> {
-        self.wallet.key.sign(&message.digest(bridge.ledger, &bridge.token))
+        self.wallet
+            .key
+            .sign(&message.digest(bridge.ledger, &bridge.token))
     }
 
     fn signatory(&self) -> Signatory {
-        Signatory { account: self.key.account(), address: self.wallet.key.address() }
+        Signatory {
+            account: self.key.account(),
+            address: self.wallet.key.address(),
+        }
     }
 
     fn has_voted(&self, votes: &[Vote], attestation: &Attestation, mandate: &Mandate) -> bool {
-        let is_own = |vote: &Vote| vote.signer == self.key.account() && vote.committee == mandate.number;
-        votes.iter().any(|vote| is_own(vote) && vote.attestation.agrees_with(attestation))
+        let is_own =
+            |vote: &Vote| vote.signer == self.key.account() && vote.committee == mandate.number;
+        votes
+            .iter()
+            .any(|vote| is_own(vote) && vote.attestation.agrees_with(attestation))
     }
 
-    async fn unless_voted(&self, attestation: Attestation, mandate: &Mandate) -> Result<Option<Attestation>> {
+    async fn unless_voted(
+        &self,
+        attestation: Attestation,
+        mandate: &Mandate,
+    ) -> Result<Option<Attestation>> {
         let votes = votes(self.chain, attestation.matter()).await?;
         Ok((!self.has_voted(&votes, &attestation, mandate)).then_some(attestation))
     }
@@ -62,44 +74,87 @@ impl Signer<'_> {
         submit(self.chain, self.key, Act::Attest(all).body()).await
     }
 
-    async fn succession(&self, View { bridge, status, .. }: &View<'_>, own: &Mandate) -> Result<()> {
-        let Some(next) = &bridge.next else { return Ok(()) };
+    async fn succession(
+        &self,
+        View { bridge, status, .. }: &View<'_>,
+        own: &Mandate,
+    ) -> Result<()> {
+        let Some(next) = &bridge.next else {
+            return Ok(());
+        };
         if bridge.mandate.is_none() {
-            let deployed =
-                TokenContract::deployed(&self.wallet.node, Hex(bridge.token.deployment), bridge.ledger, next)
-                    .await?;
+            let deployed = TokenContract::deployed(
+                &self.wallet.node,
+                Hex(bridge.token.deployment),
+                bridge.ledger,
+                next,
+            )
+            .await?;
             if deployed != bridge.token || status.minted > 0 {
                 return Err(invalid("the token is not a new one from this deployment"));
             }
         }
         let attestation = if status.mandate.0 != mandate_hash(bridge.ledger, next) {
-            let signature = self
-                .sign(bridge, Message::Handover { mandate: next, deadline_s: bridge.handover_deadline_s() });
+            let signature = self.sign(
+                bridge,
+                Message::Handover {
+                    mandate: next,
+                    deadline_s: bridge.handover_deadline_s(),
+                },
+            );
             // A worthless endorsement would keep the council from correcting the appointment.
             self.unless_voted(Attestation::Endorse { signature }, own)
                 .await?
                 .filter(|_| own.signers.contains(&self.signatory()))
         } else if next.has(&self.key.account()) {
-            self.unless_voted(Attestation::Installed { token: bridge.token, mandate: next.clone() }, next)
-                .await?
+            self.unless_voted(
+                Attestation::Installed {
+                    token: bridge.token,
+                    mandate: next.clone(),
+                },
+                next,
+            )
+            .await?
         } else {
             None
         };
         self.attest(Vec::from_iter(attestation)).await
     }
 
-    async fn transfers(&self, View { bridge, token, block, .. }: &View<'_>, mandate: &Mandate) -> Result<()> {
+    async fn transfers(
+        &self,
+        View {
+            bridge,
+            token,
+            block,
+            ..
+        }: &View<'_>,
+        mandate: &Mandate,
+    ) -> Result<()> {
         let mut all = Vec::new();
-        for OpenTransfer { transfer, votes, .. } in &open_transfers(self.chain).await? {
+        for OpenTransfer {
+            transfer, votes, ..
+        } in &open_transfers(self.chain).await?
+        {
             let id = transfer.id;
             let attestation = if token.is_minted(id, block.at).await? {
                 Attestation::Minted { transfer: id }
             } else if block.time_s > transfer.deadline_s {
-                Attestation::Expired { transfer: id, block: block.number, time_s: block.time_s }
+                Attestation::Expired {
+                    transfer: id,
+                    block: block.number,
+                    time_s: block.time_s,
+                }
             } else {
                 Attestation::Approve {
                     transfer: id,
-                    signature: self.sign(bridge, Message::Mint { committee: mandate.number, transfer }),
+                    signature: self.sign(
+                        bridge,
+                        Message::Mint {
+                            committee: mandate.number,
+                            transfer,
+                        },
+                    ),
                 }
             };
             if !self.has_voted(votes, &attestation, mandate)
@@ -119,8 +174,9 @@ impl Signer<'_> {
         let mut all = Vec::new();
         for number in (view.bridge.next_burn..view.status.burns).take(MAX_ATTESTATIONS) {
             let (to, units) = view.token.burnt(number, view.block.at).await?;
-            if let Some(attestation) =
-                self.unless_voted(Attestation::Burnt { number, to, units }, mandate).await?
+            if let Some(attestation) = self
+                .unless_voted(Attestation::Burnt { number, to, units }, mandate)
+                .await?
                 && self.chain.table_entry(&BURNS, &number).await?.is_none()
             {
                 all.push(attestation);
@@ -131,7 +187,12 @@ impl Signer<'_> {
 
     async fn diagnose(
         &self,
-        View { bridge, token, block, .. }: &View<'_>,
+        View {
+            bridge,
+            token,
+            block,
+            ..
+        }: &View<'_>,
         problems: &mut Problems,
     ) -> Result<()> {
         problems.note("finalized EVM blocks", block.check_recent());
@@ -142,16 +203,26 @@ impl Signer<'_> {
         let latest = token.status(At::Latest).await?;
         let checks = [
             (
-                bridge.mandates().any(|mandate| mandate.signers.contains(&self.signatory())),
+                bridge
+                    .mandates()
+                    .any(|mandate| mandate.signers.contains(&self.signatory())),
                 "the committee has another EVM key for this signer",
             ),
             (
-                bridge.mandates().any(|mandate| mandate_hash(bridge.ledger, mandate) == latest.mandate.0),
+                bridge
+                    .mandates()
+                    .any(|mandate| mandate_hash(bridge.ledger, mandate) == latest.mandate.0),
                 "the token has a committee that the ledger does not know",
             ),
-            (!latest.is_paused || bridge.paused_by.is_some(), "the token is paused"),
+            (
+                !latest.is_paused || bridge.paused_by.is_some(),
+                "the token is paused",
+            ),
         ];
-        checks.into_iter().filter(|(holds, _)| !holds).for_each(|(_, problem)| problems.add(problem));
+        checks
+            .into_iter()
+            .filter(|(holds, _)| !holds)
+            .for_each(|(_, problem)| problems.add(problem));
         Ok(())
     }
 
@@ -161,8 +232,16 @@ impl Signer<'_> {
         let block = self.wallet.node.block("finalized").await?;
         let bridge = bridge(self.chain).await?;
         let token = TokenContract::open(&self.wallet.node, &bridge.token).await?;
-        let view = View { status: token.status(block.at).await?, bridge, token, block };
-        let own = view.bridge.mandates().find(|mandate| mandate.has(&self.key.account()));
+        let view = View {
+            status: token.status(block.at).await?,
+            bridge,
+            token,
+            block,
+        };
+        let own = view
+            .bridge
+            .mandates()
+            .find(|mandate| mandate.has(&self.key.account()));
         let own = own.ok_or_else(|| invalid("this signer's account is not on the committee"))?;
         problems.note("the next committee", self.succession(&view, own).await);
         if let unbacked @ 1.. = view.status.unbacked(&view.bridge) {
@@ -174,7 +253,9 @@ impl Signer<'_> {
             problems.note("transfers", self.transfers(&view, own).await);
             problems.note("burns", self.burns(&view, own).await);
         }
-        self.diagnose(&view, problems).await.map(|()| view.block.number)
+        self.diagnose(&view, problems)
+            .await
+            .map(|()| view.block.number)
     }
 
     /// Stops the ledger's side of the bridge.
@@ -200,12 +281,24 @@ impl Signer<'_> {
     /// Votes to end the current pause of both sides. Once a quorum has, a relay resumes the token.
     pub async fn resume(&self) -> Result<()> {
         let bridge = bridge(self.chain).await?;
-        let status = TokenContract::open(&self.wallet.node, &bridge.token).await?.status(At::Latest).await?;
+        let status = TokenContract::open(&self.wallet.node, &bridge.token)
+            .await?
+            .status(At::Latest)
+            .await?;
         if !status.is_paused && bridge.paused_by.is_none() {
             return Err(invalid("no signer has paused the bridge"));
         }
-        let signature =
-            self.sign(&bridge, Message::Resume { committee: status.committee, pause: status.pauses });
-        self.attest(vec![Attestation::Resume { pause: bridge.pauses, signature }]).await
+        let signature = self.sign(
+            &bridge,
+            Message::Resume {
+                committee: status.committee,
+                pause: status.pauses,
+            },
+        );
+        self.attest(vec![Attestation::Resume {
+            pause: bridge.pauses,
+            signature,
+        }])
+        .await
     }
 }

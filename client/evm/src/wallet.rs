@@ -92,29 +92,56 @@ impl Wallet {
     }
 
     async fn nonce(&self, tag: &str) -> Result<u64> {
-        self.node.number("eth_getTransactionCount", json!([self.key.address(), tag])).await
+        self.node
+            .number("eth_getTransactionCount", json!([self.key.address(), tag]))
+            .await
     }
 
     /// Fails unless the key can pay this much for gas.
     pub(crate) async fn check_funds(&self, wei: u128) -> Result<()> {
-        let balance: u128 = self.node.number("eth_getBalance", json!([self.key.address(), "latest"])).await?;
-        if balance < wei { Err(EvmError::NoGas(self.key.address())) } else { Ok(()) }
+        let balance: u128 = self
+            .node
+            .number("eth_getBalance", json!([self.key.address(), "latest"]))
+            .await?;
+        if balance < wei {
+            Err(EvmError::NoGas(self.key.address()))
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks that a transaction would succeed now, and that the key can pay for it.
     pub(crate) async fn draft(&self, to: Option<EvmAddress>, data: Vec<u8>) -> Result<Draft> {
-        let nonce = self.nonce(if self.replaces_pending { "latest" } else { "pending" }).await?;
+        let nonce = self
+            .nonce(if self.replaces_pending {
+                "latest"
+            } else {
+                "pending"
+            })
+            .await?;
         let call = json!([{ "from": self.key.address(), "to": to, "data": hex(&data) }, "latest"]);
         let gas = u64::from(self.node.number::<u32>("eth_estimateGas", call).await?) * 5 / 4;
         let base_fee = self.node.block("latest").await?.base_fee;
         if base_fee > self.cap() {
             return Err(EvmError::TooExpensive(base_fee / GWEI));
         }
-        let tip = self.cap().min(self.node.number("eth_maxPriorityFeePerGas", json!([])).await?);
+        let tip = self.cap().min(
+            self.node
+                .number("eth_maxPriorityFeePerGas", json!([]))
+                .await?,
+        );
         // Half of the way to the limit stays free for replacements.
         let max_fee = (base_fee + base_fee.min((self.cap() - base_fee) / 2) + tip).min(self.cap());
         self.check_funds(max_fee * u128::from(gas)).await?;
-        Ok(Draft { chain: self.node.chain_id().await?, nonce, tip, max_fee, gas, to, data })
+        Ok(Draft {
+            chain: self.node.chain_id().await?,
+            nonce,
+            tip,
+            max_fee,
+            gas,
+            to,
+            data,
+        })
     }
 
     /// Nodes accept a replacement whose two fees are a tenth higher. Returns false if that exceeds the limit.
@@ -123,9 +150,15 @@ impl Wallet {
         if draft.max_fee + draft.max_fee / 10 >= self.cap() {
             return false;
         }
-        let base_fee = self.node.block("latest").await.map_or(0, |block| block.base_fee);
+        let base_fee = self
+            .node
+            .block("latest")
+            .await
+            .map_or(0, |block| block.base_fee);
         draft.tip = raised(draft.tip).min(self.cap());
-        draft.max_fee = raised(draft.max_fee).max(2 * base_fee + draft.tip).min(self.cap());
+        draft.max_fee = raised(draft.max_fee)
+            .max(2 * base_fee + draft.tip)
+            .min(self.cap());
         true
     }
 
@@ -150,11 +183,16 @@ impl Wallet {
         let mut versions = Vec::new();
         loop {
             let signed = draft.signed(&self.key);
-            match self.node.request("eth_sendRawTransaction", json!([hex(&signed)])).await {
+            match self
+                .node
+                .request("eth_sendRawTransaction", json!([hex(&signed)]))
+                .await
+            {
                 Err(rejected @ EvmError::Rejected(_)) if versions.is_empty() => {
                     // A transaction from before a restart may have higher fees.
                     let is_outbid = self.replaces_pending
-                        && (self.nonce("latest").await?..self.nonce("pending").await?).contains(&nonce);
+                        && (self.nonce("latest").await?..self.nonce("pending").await?)
+                            .contains(&nonce);
                     if is_outbid && self.raise(&mut draft).await {
                         continue;
                     }
@@ -163,7 +201,10 @@ impl Wallet {
                 // Without a response, the node may still have the transaction.
                 _ => versions.push(Hex(keccak(&signed))),
             }
-            let in_doubt = EvmError::InDoubt { hash: Hex(keccak(&signed)), nonce };
+            let in_doubt = EvmError::InDoubt {
+                hash: Hex(keccak(&signed)),
+                nonce,
+            };
             let sent = Instant::now();
             while sent.elapsed() < self.patience {
                 match self.outcome(nonce, &versions).await {

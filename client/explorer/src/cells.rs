@@ -32,7 +32,9 @@ pub(crate) fn id(text: impl ToString) -> Cell {
 }
 
 pub(crate) fn transaction(id: TransactionId) -> Cell {
-    Cell::new(short(&id.to_string()), id.to_string()).class("id").link(format!("/transactions/{id}"))
+    Cell::new(short(&id.to_string()), id.to_string())
+        .class("id")
+        .link(format!("/transactions/{id}"))
 }
 
 /// An order of the mall.
@@ -60,7 +62,13 @@ pub(crate) fn link(text: &str, href: String) -> Cell {
 
 /// Returns the name that a variant has in JSON, with spaces.
 pub(crate) fn name_of(variant: impl Serialize) -> String {
-    word(&json!(variant).as_str().unwrap_or_default().replace('_', " ")).into()
+    word(
+        &json!(variant)
+            .as_str()
+            .unwrap_or_default()
+            .replace('_', " "),
+    )
+    .into()
 }
 
 fn amount_json(symbol: &str, units: i128, decimals: u8) -> Value {
@@ -71,7 +79,11 @@ fn amount_json(symbol: &str, units: i128, decimals: u8) -> Value {
 /// An amount of POINT.
 pub(crate) fn point(units: impl Into<i128>) -> Cell {
     let units = units.into();
-    let text = format!("{}{}", if units < 0 { "−" } else { "" }, names::point(units.unsigned_abs() as u64));
+    let text = format!(
+        "{}{}",
+        if units < 0 { "−" } else { "" },
+        names::point(units.unsigned_abs() as u64)
+    );
     Cell::new(text, amount_json("POINT", units, POINT_DECIMALS)).class("number")
 }
 
@@ -90,9 +102,17 @@ impl Names {
 
     /// A credit, or a debit if `units` is negative.
     pub(crate) fn change_cell(&self, asset: AssetId, units: i128) -> Cell {
-        let (sign, class) = if units < 0 { ('−', "number") } else { ('+', "number stable") };
+        let (sign, class) = if units < 0 {
+            ('−', "number")
+        } else {
+            ('+', "number stable")
+        };
         let text = format!("{sign}{}", self.amount(asset, units.unsigned_abs() as u64));
-        Cell::new(text, amount_json(&self.key(asset), units, self.decimals(asset))).class(class)
+        Cell::new(
+            text,
+            amount_json(&self.key(asset), units, self.decimals(asset)),
+        )
+        .class(class)
     }
 
     pub(crate) fn asset_cell(&self, asset: AssetId) -> Cell {
@@ -102,6 +122,10 @@ impl Names {
     /// An account without a link, because the caller may not see it.
     pub(crate) fn account_cell(&self, account: &AccountId) -> Cell {
         let value = json!({ "address": account.address(), "name": self.name(account) });
-        Cell::new(self.who(account), value).class(if self.name(account).is_some() { "words" } else { "id" })
+        Cell::new(self.who(account), value).class(if self.name(account).is_some() {
+            "words"
+        } else {
+            "id"
+        })
     }
 }

@@ -30,28 +30,50 @@ pub(crate) fn invalid(reason: impl ToString) -> PageError {
 }
 
 pub(crate) fn not_found(reason: impl ToString) -> PageError {
-    let hint =
-        "Search for a height, a transaction id, an address, a symbol, a merchant's name or a reference.";
-    PageError { status: StatusCode::NOT_FOUND, code: "not_found", reason: reason.to_string(), hint }
+    let hint = "Search for a height, a transaction id, an address, a symbol, a merchant's name or a reference.";
+    PageError {
+        status: StatusCode::NOT_FOUND,
+        code: "not_found",
+        reason: reason.to_string(),
+        hint,
+    }
 }
 
 pub(crate) fn denied(reason: &str, hint: &'static str) -> PageError {
-    PageError { status: StatusCode::FORBIDDEN, code: "denied", reason: reason.into(), hint }
+    PageError {
+        status: StatusCode::FORBIDDEN,
+        code: "denied",
+        reason: reason.into(),
+        hint,
+    }
 }
 
 pub(crate) fn unavailable(code: &'static str, reason: impl ToString) -> PageError {
     let hint = "Try again in a moment. If this persists, tell the operator; `wmall chain status` shows the validators.";
-    PageError { status: StatusCode::SERVICE_UNAVAILABLE, code, reason: reason.to_string(), hint }
+    PageError {
+        status: StatusCode::SERVICE_UNAVAILABLE,
+        code,
+        reason: reason.to_string(),
+        hint,
+    }
 }
 
 /// Reports `NotFound` as invalid input, for a name that the user typed into a form. Other errors stay as they are.
 pub(crate) fn mistyped(error: ChainError) -> PageError {
-    if let ChainError::NotFound(why) = error { invalid(why) } else { error.into() }
+    if let ChainError::NotFound(why) = error {
+        invalid(why)
+    } else {
+        error.into()
+    }
 }
 
 /// Converts an importer's error, and names the form's fields in place of the command's options.
 pub(crate) fn invalid_file(why: TillError) -> PageError {
-    let hint = if let TillError::Invalid { hint, .. } = why { format!("; {hint}") } else { String::new() };
+    let hint = if let TillError::Invalid { hint, .. } = why {
+        format!("; {hint}")
+    } else {
+        String::new()
+    };
     let reason = format!("{why}{hint}")
         .replace("--columns", "\"Other column names\"")
         .replace("--encoding", "\"Encoding\"")
@@ -71,7 +93,10 @@ pub(crate) fn sentence(text: &str) -> String {
         return text.trim_end_matches(['.', '。']).to_string() + "。";
     }
     let first = text.chars().take(1).flat_map(char::to_uppercase);
-    first.chain(text.trim_end_matches('.').chars().skip(1)).chain(['.']).collect()
+    first
+        .chain(text.trim_end_matches('.').chars().skip(1))
+        .chain(['.'])
+        .collect()
 }
 
 impl PageError {
@@ -81,7 +106,11 @@ impl PageError {
 
     pub(crate) fn blocks(&self) -> [Block; 3] {
         let code = Block::Facts(vec![("error_code", Cell::text(self.code).class("id"))]);
-        [Block::Notice(sentence(&self.reason)), Block::text(self.hint), code]
+        [
+            Block::Notice(sentence(&self.reason)),
+            Block::text(self.hint),
+            code,
+        ]
     }
 
     pub(crate) fn document(&self) -> Document {
@@ -118,10 +147,17 @@ impl From<ClientError> for PageError {
     fn from(error: ClientError) -> Self {
         let (code, reason) = (
             error.code(),
-            if error.hint().is_empty() { error.to_string() } else { format!("{error}; {}", error.hint()) },
+            if error.hint().is_empty() {
+                error.to_string()
+            } else {
+                format!("{error}; {}", error.hint())
+            },
         );
         match code {
-            ErrorCode::Denied => denied(&reason, "Ask the store's operator or the merchant for access."),
+            ErrorCode::Denied => denied(
+                &reason,
+                "Ask the store's operator or the merchant for access.",
+            ),
             ErrorCode::OutOfBounds | ErrorCode::BadRequest => invalid(reason),
             _ => unavailable(code.as_str(), reason)
                 .hint("Try again in a moment. If this persists, tell the store's operator."),
@@ -137,13 +173,23 @@ impl From<MailError> for PageError {
                 "You can write to members, to your customers and to your followers, unless they have blocked you.",
             ),
             ("blocked", "Unblock it first."),
-            ("not_registered", "Choose \"Turn on messages\" on the page Messages."),
-            ("no_reader_key", "It must first turn on messages in its wallet."),
+            (
+                "not_registered",
+                "Choose \"Turn on messages\" on the page Messages.",
+            ),
+            (
+                "no_reader_key",
+                "It must first turn on messages in its wallet.",
+            ),
             ("quota_exceeded", "Try again after 00:00 UTC."),
             ("not_disputed", "Go back to the order."),
         ];
         match known.into_iter().find(|(code, _)| *code == error.code) {
-            Some((code, hint)) => Self { code, hint, ..invalid(error) },
+            Some((code, hint)) => Self {
+                code,
+                hint,
+                ..invalid(error)
+            },
             None if error.is_temporary() => unavailable("unreachable", error),
             None if error.code == "bad_config" => unavailable("bad_config", error),
             None => invalid(error),
@@ -174,7 +220,10 @@ impl From<PlanError> for PageError {
                     }
                     _ => "Nothing was sent or charged.",
                 };
-                Self { code, ..invalid(rejection).hint(hint) }
+                Self {
+                    code,
+                    ..invalid(rejection).hint(hint)
+                }
             }
             PlanError::Draft(why) => invalid(why).hint("Nothing was signed."),
             PlanError::NonceUsed(error) => error.into(),

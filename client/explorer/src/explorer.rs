@@ -68,12 +68,22 @@ impl Explorer {
         store: Option<Client>,
         options: ExplorerOptions,
     ) -> io::Result<Self> {
-        let ExplorerOptions { listen, tls, url, auditors } = options;
+        let ExplorerOptions {
+            listen,
+            tls,
+            url,
+            auditors,
+        } = options;
         wmall_runtime::files::raise_limit();
         let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await?;
-        let (address, scheme) =
-            (listener.local_addr()?.address, if tls.is_some() { "https" } else { "http" });
-        let url = url.map_or_else(|| format!("{scheme}://{address}"), |url| url.trim_end_matches('/').into());
+        let (address, scheme) = (
+            listener.local_addr()?.address,
+            if tls.is_some() { "https" } else { "http" },
+        );
+        let url = url.map_or_else(
+            || format!("{scheme}://{address}"),
+            |url| url.trim_end_matches('/').into(),
+        );
         let site = Site::new(chain, store);
         let server = Server {
             app: App::new(&site, &url),
@@ -83,12 +93,18 @@ impl Explorer {
             auditors,
             seal: Seal::new(),
         };
-        Ok(Self { server: Arc::new(server), listener })
+        Ok(Self {
+            server: Arc::new(server),
+            listener,
+        })
     }
 
     /// Runs the mailbox service, which keeps its objects in `bucket`. Only the first call has an effect.
     pub fn serve_mail(&self, store: Client, bucket: wmall_proto::BucketName) {
-        self.server.app.mail.get_or_init(|| MailService::new(self.server.site.chain.clone(), store, bucket));
+        self.server
+            .app
+            .mail
+            .get_or_init(|| MailService::new(self.server.site.chain.clone(), store, bucket));
     }
 
     /// Returns the explorer's URL.
@@ -117,8 +133,14 @@ impl Server {
 
     fn with_cookie(&self, (purpose, seconds): (&str, u64), text: &str, reply: Reply) -> Reply {
         let value = self.seal.close(purpose, text, now_ms() + seconds * 1000);
-        let (name, secure) =
-            (self.cookie_name(purpose), if self.url.starts_with("https:") { "; Secure" } else { "" });
+        let (name, secure) = (
+            self.cookie_name(purpose),
+            if self.url.starts_with("https:") {
+                "; Secure"
+            } else {
+                ""
+            },
+        );
         Reply::WithCookie(
             format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}"),
             reply.into(),
@@ -126,7 +148,11 @@ impl Server {
     }
 
     fn cookie<'a>(&self, request: &'a Request, (purpose, _): (&str, u64)) -> Option<&'a str> {
-        self.seal.open(purpose, request.cookie(&self.cookie_name(purpose)), now_ms())
+        self.seal.open(
+            purpose,
+            request.cookie(&self.cookie_name(purpose)),
+            now_ms(),
+        )
     }
 
     /// Whether the key may sign for the account now.
@@ -136,10 +162,14 @@ impl Server {
 
     /// A session ends when its key is removed from the account.
     async fn visit(&self, request: &Request) -> Result<Visit<'_>> {
-        let session = self.cookie(request, SESSION).and_then(|session| session.split_once('.'));
+        let session = self
+            .cookie(request, SESSION)
+            .and_then(|session| session.split_once('.'));
         match session.and_then(|(account, key)| account.parse().ok().zip(key.parse().ok())) {
             Some((account, Hex(key))) if self.has_key(&account, &key).await? => {
-                self.site.visit(Some(account), self.auditors.contains(&account)).await
+                self.site
+                    .visit(Some(account), self.auditors.contains(&account))
+                    .await
             }
             _ => self.site.visit(None, false).await,
         }
@@ -150,19 +180,35 @@ impl Server {
         let challenge = known.map_or_else(|| new_challenge(&self.url), Into::into);
         let steps = "Sign this challenge with your key: choose \"Sign in to explorer\" in your wallet, or run \
                      wmall explorer sign --key FILE CHALLENGE. Your key stays on your machine.";
-        let form = Form::post("/login", [Field::new("textarea", "response", "Response")], "Sign in");
+        let form = Form::post(
+            "/login",
+            [Field::new("textarea", "response", "Response")],
+            "Sign in",
+        );
         let page = Document::new("Sign in")
             .section(
                 "1. Copy the challenge",
-                [Block::text(steps), Block::Code("challenge", challenge.clone())],
+                [
+                    Block::text(steps),
+                    Block::Code("challenge", challenge.clone()),
+                ],
             )
             .section("2. Paste the response", [Block::Form(form)]);
         // A reload keeps the challenge, but does not extend its life.
-        if known.is_some() { page.into() } else { self.with_cookie(CHALLENGE, &challenge, page.into()) }
+        if known.is_some() {
+            page.into()
+        } else {
+            self.with_cookie(CHALLENGE, &challenge, page.into())
+        }
     }
 
     async fn sign_in(&self, request: &Request) -> Result<Reply> {
-        let failed = |why| denied(why, "Open the sign-in page again, and sign the challenge that it shows.");
+        let failed = |why| {
+            denied(
+                why,
+                "Open the sign-in page again, and sign the challenge that it shows.",
+            )
+        };
         let challenge = self
             .cookie(request, CHALLENGE)
             .ok_or_else(|| failed("this browser has no challenge, or it has expired"))?;
@@ -172,7 +218,11 @@ impl Server {
         if !self.has_key(&account, &key).await? {
             return Err(failed("this key may not sign for the account"));
         }
-        let reply = self.with_cookie((CHALLENGE.0, 0), "", Reply::Redirect(account_path(&account)));
+        let reply = self.with_cookie(
+            (CHALLENGE.0, 0),
+            "",
+            Reply::Redirect(account_path(&account)),
+        );
         Ok(self.with_cookie(SESSION, &format!("{account}.{}", Hex(key)), reply))
     }
 
@@ -182,13 +232,17 @@ impl Server {
             || origin == self.url
             || origin.split("://").nth(1) == Some(request.header(header::HOST));
         match (request.is_post, &request.segments()[..]) {
-            (true, _) if !is_own => {
-                Err(denied("the form was sent from another site", "Open the explorer itself."))
-            }
+            (true, _) if !is_own => Err(denied(
+                "the form was sent from another site",
+                "Open the explorer itself.",
+            )),
             (true, ["login"]) => self.sign_in(request).await,
-            (true, ["logout"]) => Ok(self.with_cookie((SESSION.0, 0), "", Reply::Redirect("/".into()))),
+            (true, ["logout"]) => {
+                Ok(self.with_cookie((SESSION.0, 0), "", Reply::Redirect("/".into())))
+            }
             (true, _) => {
-                Err(not_found("the explorer changes nothing").hint("Use a wallet: wmall wallet open."))
+                Err(not_found("the explorer changes nothing")
+                    .hint("Use a wallet: wmall wallet open."))
             }
             (false, ["login"]) => Ok(self.sign_in_page(request)),
             (false, path) => pages::route(visit, path, &request.query).await,
@@ -200,7 +254,12 @@ impl Server {
             return self.app.respond(&self.site, request, path).await;
         }
         // Payments do not need the store, so the mailbox has a probe of its own.
-        if let Some(mail) = self.app.mail.get().filter(|_| request.path == "/healthz/mail") {
+        if let Some(mail) = self
+            .app
+            .mail
+            .get()
+            .filter(|_| request.path == "/healthz/mail")
+        {
             let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
             return mail
                 .check()
@@ -212,16 +271,34 @@ impl Server {
         let brand = "Wmall Explorer";
         let visit = match self.visit(request).await {
             Ok(visit) => visit,
-            Err(error) => return request.respond(Err(error), Frame { brand, ..Frame::default() }),
+            Err(error) => {
+                return request.respond(
+                    Err(error),
+                    Frame {
+                        brand,
+                        ..Frame::default()
+                    },
+                );
+            }
         };
-        let mut frame = Frame { brand, ..visit.frame() };
+        let mut frame = Frame {
+            brand,
+            ..visit.frame()
+        };
         if request.path == "/healthz" {
             let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
-            return frame.banner.map_or_else(|| "ok\n".into_response(), |why| (status, why).into_response());
+            return frame.banner.map_or_else(
+                || "ok\n".into_response(),
+                |why| (status, why).into_response(),
+            );
         }
-        frame.pages.extend(visit.has_app().then(|| ("Wallet", "/app/".into())));
+        frame
+            .pages
+            .extend(visit.has_app().then(|| ("Wallet", "/app/".into())));
         frame.leave = frame.user.is_some().then_some(("Sign out", "/logout"));
-        frame.user.get_or_insert(("Sign in".into(), "/login".into()));
+        frame
+            .user
+            .get_or_insert(("Sign in".into(), "/login".into()));
         request.respond(Box::pin(self.route(request, &visit)).await, frame)
     }
 }

@@ -49,7 +49,8 @@ impl Params {
     }
 
     pub(crate) fn get<T: FromStr<Err: ToString>>(&self, name: &str) -> Result<T> {
-        self.optional(name)?.ok_or_else(|| invalid(tr!("the field \"{}\" is empty", name)))
+        self.optional(name)?
+            .ok_or_else(|| invalid(tr!("the field \"{}\" is empty", name)))
     }
 
     /// Returns a form that filters a page, with these values in its fields.
@@ -59,7 +60,11 @@ impl Params {
         fields: impl IntoIterator<Item = Field>,
         button: &'static str,
     ) -> Block {
-        let fill = |field: Field| Field { value: self.text(field.name).into(), is_optional: true, ..field };
+        let fill = |field: Field| Field {
+            value: self.text(field.name).into(),
+            is_optional: true,
+            ..field
+        };
         Block::Form(Form {
             action: path.into(),
             is_post: false,
@@ -71,10 +76,20 @@ impl Params {
     /// Returns `path` with these parameters, after `changes`. Empty values are left out.
     pub(crate) fn url(&self, path: &str, changes: &[(&str, &str)]) -> String {
         let mut all = self.0.clone();
-        all.extend(changes.iter().map(|(name, value)| (name.to_string(), value.to_string())));
+        all.extend(
+            changes
+                .iter()
+                .map(|(name, value)| (name.to_string(), value.to_string())),
+        );
         all.retain(|_, value| !value.is_empty());
-        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(all).finish();
-        if query.is_empty() { path.into() } else { format!("{path}?{query}") }
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(all)
+            .finish();
+        if query.is_empty() {
+            path.into()
+        } else {
+            format!("{path}?{query}")
+        }
     }
 }
 
@@ -89,31 +104,56 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) fn header(&self, name: HeaderName) -> &str {
-        self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+        self.headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
     }
 
     pub(crate) fn cookie(&self, name: &str) -> &str {
-        let mut pairs = self.header(header::COOKIE).split(';').filter_map(|pair| pair.trim().split_once('='));
-        pairs.find(|(found, _)| *found == name).map_or("", |(_, value)| value)
+        let mut pairs = self
+            .header(header::COOKIE)
+            .split(';')
+            .filter_map(|pair| pair.trim().split_once('='));
+        pairs
+            .find(|(found, _)| *found == name)
+            .map_or("", |(_, value)| value)
     }
 
     pub(crate) fn segments(&self) -> Vec<&str> {
-        self.path.split('/').filter(|segment| !segment.is_empty()).collect()
+        self.path
+            .split('/')
+            .filter(|segment| !segment.is_empty())
+            .collect()
     }
 
     pub(crate) async fn body(&self, max: usize) -> Result<Bytes> {
-        let body = self.body.lock().ok().and_then(|mut body| body.take()).unwrap_or_default();
+        let body = self
+            .body
+            .lock()
+            .ok()
+            .and_then(|mut body| body.take())
+            .unwrap_or_default();
         let too_large = || {
             let reason = format!(
                 "the request is incomplete, or larger than {}",
                 wmall_runtime::human::show_bytes(max as u64)
             );
-            PageError { status: StatusCode::PAYLOAD_TOO_LARGE, ..invalid(reason) }
+            PageError {
+                status: StatusCode::PAYLOAD_TOO_LARGE,
+                ..invalid(reason)
+            }
         };
-        if self.header(header::CONTENT_LENGTH).parse().is_ok_and(|length: usize| length > max) {
+        if self
+            .header(header::CONTENT_LENGTH)
+            .parse()
+            .is_ok_and(|length: usize| length > max)
+        {
             return Err(too_large());
         }
-        axum::body::to_bytes(body, max).await.map_err(|_| too_large())
+        axum::body::to_bytes(body, max)
+            .await
+            .map_err(|_| too_large())
     }
 
     pub(crate) async fn form(&self) -> Result<Params> {
@@ -126,10 +166,16 @@ impl Request {
             return Ok((self.form().await?, Bytes::new()));
         };
         let body = futures_util::stream::iter([io::Result::Ok(self.body(MAX_UPLOAD).await?)]);
-        let (mut parts, mut form, mut file) =
-            (multer::Multipart::new(body, boundary), Params::default(), Bytes::new());
+        let (mut parts, mut form, mut file) = (
+            multer::Multipart::new(body, boundary),
+            Params::default(),
+            Bytes::new(),
+        );
         while let Some(part) = parts.next_field().await.map_err(invalid)? {
-            let (name, is_file) = (part.name().unwrap_or_default().to_string(), part.file_name().is_some());
+            let (name, is_file) = (
+                part.name().unwrap_or_default().to_string(),
+                part.file_name().is_some(),
+            );
             match part.bytes().await.map_err(invalid)? {
                 bytes if is_file => file = bytes,
                 bytes => drop(form.0.insert(name, String::from_utf8_lossy(&bytes).into())),
@@ -139,14 +185,19 @@ impl Request {
     }
 
     fn is_json(&self) -> bool {
-        self.query.text("format") == "json" || self.header(header::ACCEPT).starts_with("application/json")
+        self.query.text("format") == "json"
+            || self.header(header::ACCEPT).starts_with("application/json")
     }
 
     /// Renders a reply or an error. `frame` surrounds a page in HTML.
     pub(crate) fn respond(&self, reply: Result<Reply>, frame: Frame<'_>) -> Response {
         let is_json = self.is_json();
-        let json =
-            |value: serde_json::Value| ([(header::CONTENT_TYPE, "application/json")], format!("{value:#}\n"));
+        let json = |value: serde_json::Value| {
+            (
+                [(header::CONTENT_TYPE, "application/json")],
+                format!("{value:#}\n"),
+            )
+        };
         let has_json = !self.is_post && reply.is_ok();
         let frame = Frame {
             path: &self.path,
@@ -155,7 +206,9 @@ impl Request {
         };
         match reply {
             Ok(Reply::Page(page)) if is_json => json(page.json()).into_response(),
-            Ok(Reply::Page(page)) => Html(page.html_in(&frame, language::current())).into_response(),
+            Ok(Reply::Page(page)) => {
+                Html(page.html_in(&frame, language::current())).into_response()
+            }
             Ok(Reply::Redirect(to)) if is_json => {
                 let (path, query) = to.split_once('?').unwrap_or((&to, ""));
                 Redirect::to(&Params::parse(query.as_bytes()).url(path, &[("format", "json")]))
@@ -169,21 +222,34 @@ impl Request {
                     "application/octet-stream"
                 };
                 let disposition = format!("attachment; filename=\"{name}\"");
-                ([(header::CONTENT_TYPE, kind), (header::CONTENT_DISPOSITION, &disposition)], bytes)
+                (
+                    [
+                        (header::CONTENT_TYPE, kind),
+                        (header::CONTENT_DISPOSITION, &disposition),
+                    ],
+                    bytes,
+                )
                     .into_response()
             }
-            Ok(Reply::Image(kind, bytes)) => {
-                ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], bytes)
-                    .into_response()
-            }
-            Ok(Reply::WithCookie(cookie, reply)) => {
-                (AppendHeaders([(header::SET_COOKIE, cookie)]), self.respond(Ok(*reply), frame))
-                    .into_response()
-            }
+            Ok(Reply::Image(kind, bytes)) => (
+                [
+                    (header::CONTENT_TYPE, kind),
+                    (header::CACHE_CONTROL, "max-age=300"),
+                ],
+                bytes,
+            )
+                .into_response(),
+            Ok(Reply::WithCookie(cookie, reply)) => (
+                AppendHeaders([(header::SET_COOKIE, cookie)]),
+                self.respond(Ok(*reply), frame),
+            )
+                .into_response(),
             Err(error) if is_json => (error.status, json(error.json())).into_response(),
-            Err(error) => {
-                (error.status, Html(error.document().html_in(&frame, language::current()))).into_response()
-            }
+            Err(error) => (
+                error.status,
+                Html(error.document().html_in(&frame, language::current())),
+            )
+                .into_response(),
         }
     }
 }
@@ -214,8 +280,10 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
     let places = Arc::new(Semaphore::new(CONCURRENT));
     let serve = move |request: axum::extract::Request| async move {
         let (head, body) = request.into_parts();
-        let (path, query) =
-            (head.uri.path().into(), Params::parse(head.uri.query().unwrap_or_default().as_bytes()));
+        let (path, query) = (
+            head.uri.path().into(),
+            Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
+        );
         let request = Request {
             is_post: head.method == Method::POST,
             path,
@@ -225,11 +293,17 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
         };
         let limited = async {
             // The app's requests mostly wait for a validator, and the number of connections bounds them.
-            let _place = if request.path.starts_with("/app/") { None } else { places.acquire().await.ok() };
+            let _place = if request.path.starts_with("/app/") {
+                None
+            } else {
+                places.acquire().await.ok()
+            };
             let is_for_programs = request.is_json() || request.path.ends_with(".csv");
-            let is_chinese =
-                !is_for_programs && language::prefers_chinese(request.header(header::ACCEPT_LANGUAGE));
-            language::IS_CHINESE.scope(is_chinese, handler.handle(&request)).await
+            let is_chinese = !is_for_programs
+                && language::prefers_chinese(request.header(header::ACCEPT_LANGUAGE));
+            language::IS_CHINESE
+                .scope(is_chinese, handler.handle(&request))
+                .await
         };
         let mut response = match request.path.as_str() {
             _ if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) => {
@@ -237,12 +311,17 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             }
             STYLE_PATH => ([(header::CONTENT_TYPE, "text/css")], STYLE).into_response(),
             SCRIPT_PATH => ([(header::CONTENT_TYPE, "text/javascript")], SCRIPT).into_response(),
-            _ => tokio::time::timeout(TIMEOUT, limited).await.unwrap_or_else(|_| {
-                request.respond(
-                    Err(unavailable("timeout", "the page took too long")),
-                    Frame { brand: "Wmall", ..Frame::default() },
-                )
-            }),
+            _ => tokio::time::timeout(TIMEOUT, limited)
+                .await
+                .unwrap_or_else(|_| {
+                    request.respond(
+                        Err(unavailable("timeout", "the page took too long")),
+                        Frame {
+                            brand: "Wmall",
+                            ..Frame::default()
+                        },
+                    )
+                }),
         };
         // With `no-referrer`, browsers would send `Origin: null` with a form.
         for (name, value) in [
@@ -251,7 +330,10 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             (header::REFERRER_POLICY, "same-origin"),
             (header::CACHE_CONTROL, "no-store"),
         ] {
-            response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+            response
+                .headers_mut()
+                .entry(name)
+                .or_insert(HeaderValue::from_static(value));
         }
         response
     };

@@ -10,7 +10,10 @@ use wmall_chain_runtime::Message;
 use wmall_pages::Language;
 
 static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
-    include_str!("../assets/zh.tsv").lines().filter_map(|line| line.split_once('\t')).collect()
+    include_str!("../assets/zh.tsv")
+        .lines()
+        .filter_map(|line| line.split_once('\t'))
+        .collect()
 });
 
 tokio::task_local! {
@@ -29,31 +32,50 @@ pub(crate) fn prefers_chinese(header: &str) -> bool {
         let language = tag.trim().split('-').next()?.to_ascii_lowercase();
         (weight > 0 && ["en", "zh"].contains(&language.as_str())).then_some((weight, language))
     });
-    ranked.max_by_key(|(weight, _)| *weight).is_some_and(|(_, language)| language == "zh")
+    ranked
+        .max_by_key(|(weight, _)| *weight)
+        .is_some_and(|(_, language)| language == "zh")
 }
 
 pub(crate) fn current() -> Language {
-    Language { tag: if is_chinese() { "zh-Hans" } else { "en" }, translate: word }
+    Language {
+        tag: if is_chinese() { "zh-Hans" } else { "en" },
+        translate: word,
+    }
 }
 
 pub(crate) fn word(english: &str) -> &str {
-    is_chinese().then(|| CHINESE.get(english).copied()).flatten().unwrap_or(english)
+    is_chinese()
+        .then(|| CHINESE.get(english).copied())
+        .flatten()
+        .unwrap_or(english)
 }
 
 /// Keeps a user's text from being translated where it is a title, a paragraph or an option, by adding a word joiner.
 pub(crate) fn verbatim(text: &str) -> String {
-    if word(text) == text { text.into() } else { format!("{text}\u{2060}") }
+    if word(text) == text {
+        text.into()
+    } else {
+        format!("{text}\u{2060}")
+    }
 }
 
 pub(crate) fn message(english: &Message) -> Message {
-    Message { template: word(&english.template).to_string().into(), arguments: english.arguments.clone() }
+    Message {
+        template: word(&english.template).to_string().into(),
+        arguments: english.arguments.clone(),
+    }
 }
 
 /// Translates a template and fills it in. A translation can number its places, from `{0}` on.
 pub(crate) fn fill(template: &str, values: &[String]) -> String {
     let piece = |(at, piece): (usize, &str)| match piece.split_once('}') {
         Some((number, rest)) => {
-            values.get(number.parse().unwrap_or(at - 1)).cloned().unwrap_or_default() + rest
+            values
+                .get(number.parse().unwrap_or(at - 1))
+                .cloned()
+                .unwrap_or_default()
+                + rest
         }
         None => piece.into(),
     };
@@ -72,22 +94,40 @@ mod tests {
 
     #[test]
     fn the_first_known_language_by_weight_applies() {
-        let headers =
-            ["zh-CN,zh;q=0.9,en;q=0.8", "fr, ZH-tw;q=0.5", "en;q=0.1,zh", "en,zh", "zh;q=0", "de", ""];
-        assert_eq!(headers.map(prefers_chinese), [true, true, true, false, false, false, false]);
+        let headers = [
+            "zh-CN,zh;q=0.9,en;q=0.8",
+            "fr, ZH-tw;q=0.5",
+            "en;q=0.1,zh",
+            "en,zh",
+            "zh;q=0",
+            "de",
+            "",
+        ];
+        assert_eq!(
+            headers.map(prefers_chinese),
+            [true, true, true, false, false, false, false]
+        );
     }
 
     #[test]
     fn translations_keep_their_values_and_leave_users_text_alone() {
         let places = |text: &str| {
-            let names = text.split('{').skip(1).map(|piece| piece.split_once('}').unwrap().0).enumerate();
-            std::collections::BTreeSet::from_iter(
-                names.map(|(at, name)| if name.is_empty() { at.to_string() } else { name.into() }),
-            )
+            let names = text
+                .split('{')
+                .skip(1)
+                .map(|piece| piece.split_once('}').unwrap().0)
+                .enumerate();
+            std::collections::BTreeSet::from_iter(names.map(|(at, name)| {
+                if name.is_empty() {
+                    at.to_string()
+                } else {
+                    name.into()
+                }
+            }))
         };
-        CHINESE
-            .iter()
-            .for_each(|(english, chinese)| assert_eq!(places(english), places(chinese), "{english}"));
+        CHINESE.iter().for_each(|(english, chinese)| {
+            assert_eq!(places(english), places(chinese), "{english}")
+        });
         IS_CHINESE.sync_scope(true, || {
             assert_eq!(tr!("Order {}", "Orders {}"), "订单 Orders {}");
             assert!(word(&verbatim("Orders")).starts_with("Orders") && word("Orders") == "订单");

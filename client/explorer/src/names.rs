@@ -45,8 +45,13 @@ pub(crate) struct Names {
 }
 
 /// Runs a module's query, and decodes the response.
-pub(crate) async fn query<T: DeserializeOwned>(rpc: &WsClient, module: &str, query: Value) -> Result<T> {
-    serde_json::from_value(rpc.query(module.into(), query).await?).map_err(|why| unavailable("corrupt", why))
+pub(crate) async fn query<T: DeserializeOwned>(
+    rpc: &WsClient,
+    module: &str,
+    query: Value,
+) -> Result<T> {
+    serde_json::from_value(rpc.query(module.into(), query).await?)
+        .map_err(|why| unavailable("corrupt", why))
 }
 
 /// Reads a list that a module returns in pages.
@@ -73,11 +78,21 @@ pub(crate) fn grouped(units: u64, decimals: u8) -> String {
     let plain = show_amount(units, decimals);
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
     let digit = |(at, digit): (usize, char)| {
-        (at > 0 && (whole.len() - at) % 3 == 0).then_some(',').into_iter().chain([digit])
+        (at > 0 && (whole.len() - at) % 3 == 0)
+            .then_some(',')
+            .into_iter()
+            .chain([digit])
     };
     let whole: String = whole.chars().enumerate().flat_map(digit).collect();
-    let kept = fraction.trim_end_matches('0').len().max(fraction.len().min(2));
-    if kept == 0 { whole } else { format!("{whole}.{}", &fraction[..kept]) }
+    let kept = fraction
+        .trim_end_matches('0')
+        .len()
+        .max(fraction.len().min(2));
+    if kept == 0 {
+        whole
+    } else {
+        format!("{whole}.{}", &fraction[..kept])
+    }
 }
 
 pub(crate) fn point(units: u64) -> String {
@@ -86,18 +101,30 @@ pub(crate) fn point(units: u64) -> String {
 
 /// Shortens an address or an id.
 pub(crate) fn short(text: &str) -> String {
-    format!("{text:.10}…{}", text.get(text.len().saturating_sub(6)..).unwrap_or_default())
+    format!(
+        "{text:.10}…{}",
+        text.get(text.len().saturating_sub(6)..).unwrap_or_default()
+    )
 }
 
 impl Names {
     pub(crate) async fn load(rpc: &WsClient, now_ms: u64) -> Result<Self> {
         let assets = list(rpc, ("issuers", "assets"), |asset: &Asset| asset.id.0).await?;
         let members = list(rpc, ("members", "members"), |member: &Member| member.id).await?;
-        let programs = list(rpc, ("points", "programs"), |program: &Program| program.asset.0).await?;
+        let programs = list(rpc, ("points", "programs"), |program: &Program| {
+            program.asset.0
+        })
+        .await?;
         Ok(Self {
             assets: assets.into_iter().map(|asset| (asset.id, asset)).collect(),
-            members: members.into_iter().map(|member| (member.account, member)).collect(),
-            programs: programs.into_iter().map(|program| (program.merchant, program)).collect(),
+            members: members
+                .into_iter()
+                .map(|member| (member.account, member))
+                .collect(),
+            programs: programs
+                .into_iter()
+                .map(|program| (program.merchant, program))
+                .collect(),
             backing: query(rpc, "reserve", json!({ "backing": { "at_ms": now_ms } })).await?,
             equity: query(rpc, "equity", json!("overview")).await?,
         })
@@ -113,19 +140,30 @@ impl Names {
 
     /// Finds an asset by its symbol, in any case, or by its id.
     pub(crate) fn find(&self, text: &str) -> Option<&Asset> {
-        let has_symbol =
-            |asset: &&Asset| asset.symbol.as_ref().is_some_and(|symbol| symbol.eq_ignore_ascii_case(text));
-        text.parse()
-            .map_or_else(|_| self.assets.values().find(has_symbol), |id| self.assets.get(&AssetId(id)))
+        let has_symbol = |asset: &&Asset| {
+            asset
+                .symbol
+                .as_ref()
+                .is_some_and(|symbol| symbol.eq_ignore_ascii_case(text))
+        };
+        text.parse().map_or_else(
+            |_| self.assets.values().find(has_symbol),
+            |id| self.assets.get(&AssetId(id)),
+        )
     }
 
     pub(crate) fn program_of(&self, asset: AssetId) -> Option<&Program> {
-        self.programs.values().find(|program| program.asset == asset)
+        self.programs
+            .values()
+            .find(|program| program.asset == asset)
     }
 
     /// Returns an asset's symbol, or else its id, as in paths and forms.
     pub(crate) fn key(&self, asset: AssetId) -> String {
-        self.assets.get(&asset).and_then(|asset| asset.symbol.clone()).unwrap_or_else(|| asset.to_string())
+        self.assets
+            .get(&asset)
+            .and_then(|asset| asset.symbol.clone())
+            .unwrap_or_else(|| asset.to_string())
     }
 
     pub(crate) fn symbol(&self, asset: AssetId) -> String {
@@ -141,19 +179,32 @@ impl Names {
 
     /// Returns a text such as `1,250 TEA`.
     pub(crate) fn amount(&self, asset: AssetId, units: u64) -> String {
-        format!("{} {}", grouped(units, self.decimals(asset)), self.symbol(asset))
+        format!(
+            "{} {}",
+            grouped(units, self.decimals(asset)),
+            self.symbol(asset)
+        )
     }
 
     /// Like [`Self::amount`], for the points of a merchant.
     pub(crate) fn points(&self, merchant: &AccountId, units: u64) -> String {
         let program = self.programs.get(merchant);
-        program.map_or_else(|| tr!("{} units of points", units), |program| self.amount(program.asset, units))
+        program.map_or_else(
+            || tr!("{} units of points", units),
+            |program| self.amount(program.asset, units),
+        )
     }
 
     /// Returns the name of a member, or of an account of the ledger itself.
     pub(crate) fn name(&self, account: &AccountId) -> Option<&str> {
-        let shared = [(council(), "the council"), (wmall::foundation(), "the foundation")];
-        let own = shared.into_iter().find(|(id, _)| id == account).map(|(_, name)| name);
+        let shared = [
+            (council(), "the council"),
+            (wmall::foundation(), "the foundation"),
+        ];
+        let own = shared
+            .into_iter()
+            .find(|(id, _)| id == account)
+            .map(|(_, name)| name);
         own.or(account_name(account))
             .map(crate::language::word)
             .or(self.members.get(account).map(|member| member.name.as_str()))
@@ -161,7 +212,8 @@ impl Names {
 
     /// Returns a name, or else a shortened address.
     pub(crate) fn who(&self, account: &AccountId) -> String {
-        self.name(account).map_or_else(|| short(&account.address()), Into::into)
+        self.name(account)
+            .map_or_else(|| short(&account.address()), Into::into)
     }
 }
 
@@ -169,8 +221,18 @@ impl Names {
 mod tests {
     #[test]
     fn amounts_are_grouped_and_lose_only_zeros() {
-        let all = [(0, 0), (1_234_567, 0), (100_000_000, 4), (123_450, 4), (5, 1), (1, 8)];
+        let all = [
+            (0, 0),
+            (1_234_567, 0),
+            (100_000_000, 4),
+            (123_450, 4),
+            (5, 1),
+            (1, 8),
+        ];
         let shown = ["0", "1,234,567", "10,000.00", "12.345", "0.5", "0.00000001"];
-        assert_eq!(all.map(|(units, decimals)| super::grouped(units, decimals)), shown);
+        assert_eq!(
+            all.map(|(units, decimals)| super::grouped(units, decimals)),
+            shown
+        );
     }
 }

@@ -31,11 +31,16 @@ impl Seal {
 
     /// Returns a cookie's value for `text`, which is valid for `purpose` until a time.
     pub(crate) fn close(&self, purpose: &str, text: &str, until_ms: u64) -> String {
-        format!("{until_ms}~{}~{text}", blake3::keyed_hash(&self.0, &encode(&(purpose, text, until_ms))))
+        format!(
+            "{until_ms}~{}~{text}",
+            blake3::keyed_hash(&self.0, &encode(&(purpose, text, until_ms)))
+        )
     }
 
     pub(crate) fn open<'a>(&self, purpose: &str, cookie: &'a str, now_ms: u64) -> Option<&'a str> {
-        let [until, _, text] = Vec::from_iter(cookie.splitn(3, '~'))[..] else { return None };
+        let [until, _, text] = Vec::from_iter(cookie.splitn(3, '~'))[..] else {
+            return None;
+        };
         let until_ms = until.parse().ok().filter(|until| now_ms < *until)?;
         is_same(&self.close(purpose, text, until_ms), cookie).then_some(text)
     }
@@ -51,7 +56,10 @@ mod tests {
 
     #[test]
     fn a_response_holds_for_one_challenge_site_and_account() {
-        let (key, challenge) = (KeyFile::of_seed([1; 32]), new_challenge("https://a.example"));
+        let (key, challenge) = (
+            KeyFile::of_seed([1; 32]),
+            new_challenge("https://a.example"),
+        );
         let (url, response) = sign_challenge(&challenge, &key, &key.account()).unwrap();
         assert_eq!(url, "https://a.example");
         assert_eq!(
@@ -59,7 +67,10 @@ mod tests {
             Some((key.account(), key.public()))
         );
         assert_eq!(check_response(&new_challenge(url), &response), None);
-        assert_eq!(check_response(&challenge.replace("//a.", "//b."), &response), None);
+        assert_eq!(
+            check_response(&challenge.replace("//a.", "//b."), &response),
+            None
+        );
         let other = response.replace(&key.account().address(), &AccountId([2; 32]).address());
         assert_eq!(check_response(&challenge, &other), None);
         assert_eq!(sign_challenge("pay me", &key, &key.account()), None);

@@ -70,26 +70,35 @@ impl Site {
     }
 
     pub(crate) fn mailbox<'a>(&'a self, key: &'a KeyFile) -> Option<Mailbox<'a>> {
-        self.service.get().map(|service| Mailbox::new(service, &self.chain, key))
+        self.service
+            .get()
+            .map(|service| Mailbox::new(service, &self.chain, key))
     }
 
     /// A buyer's token cannot read a shop's orders, so a wallet asks its explorer.
     pub(crate) async fn bought_together(&self, product: &Product) -> Vec<u32> {
-        let Some(service) = self.service.get() else { return self.models.with(&self.chain, product).await };
+        let Some(service) = self.service.get() else {
+            return self.models.with(&self.chain, product).await;
+        };
         let found = tokio::time::timeout(2 * WAIT, service.bought_together(product.id)).await;
         found.into_iter().flatten().flatten().take(12).collect()
     }
 
     pub(crate) fn required_store(&self) -> Result<&Client> {
-        let hint = "Open the wallet with a client configuration that has a certificate for the store.";
-        self.store.as_ref().ok_or_else(|| unavailable("bad_config", "this needs the store").hint(hint))
+        let hint =
+            "Open the wallet with a client configuration that has a certificate for the store.";
+        self.store
+            .as_ref()
+            .ok_or_else(|| unavailable("bad_config", "this needs the store").hint(hint))
     }
 
     /// Polls the validators until the future is dropped.
     pub(crate) async fn watch(&self) -> Infallible {
         loop {
             let all = self.chain.statuses().await.into_iter();
-            *lock(&self.statuses) = all.map(|(address, status)| (address.to_string(), status.ok())).collect();
+            *lock(&self.statuses) = all
+                .map(|(address, status)| (address.to_string(), status.ok()))
+                .collect();
             tokio::time::sleep(POLL).await;
         }
     }
@@ -100,10 +109,16 @@ impl Site {
 
     /// Returns the median of the validators' final heights, which one liar cannot raise.
     fn chain_height(&self) -> u64 {
-        let mut heights =
-            Vec::from_iter(self.statuses().into_iter().filter_map(|(_, status)| Some(status?.final_height)));
+        let mut heights = Vec::from_iter(
+            self.statuses()
+                .into_iter()
+                .filter_map(|(_, status)| Some(status?.final_height)),
+        );
         heights.sort_unstable();
-        heights.get(heights.len().saturating_sub(1) / 2).copied().unwrap_or(0)
+        heights
+            .get(heights.len().saturating_sub(1) / 2)
+            .copied()
+            .unwrap_or(0)
     }
 
     pub(crate) fn sent(&self, height: u64) {
@@ -112,7 +127,9 @@ impl Site {
 
     /// Returns the shared connection, after replacing it if its validator is unresponsive or lags.
     pub(crate) async fn connection(&self) -> Result<(Arc<WsClient>, StatusView)> {
-        let wanted = self.chain_height().max(self.sent_height.load(Ordering::Relaxed));
+        let wanted = self
+            .chain_height()
+            .max(self.sent_height.load(Ordering::Relaxed));
         let known = lock(&self.rpc).clone();
         if let Some(rpc) = known
             && let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, rpc.status()).await
@@ -131,7 +148,8 @@ impl Site {
     async fn names(&self, rpc: &WsClient, height: u64) -> Result<Arc<Names>> {
         let (mut cached, started) = (self.names.lock().await, Instant::now());
         if let Some((names, read_at, next)) = &*cached
-            && (*read_at == height || started < *next && *read_at >= self.sent_height.load(Ordering::Relaxed))
+            && (*read_at == height
+                || started < *next && *read_at >= self.sent_height.load(Ordering::Relaxed))
         {
             return Ok(names.clone());
         }
@@ -141,16 +159,34 @@ impl Site {
     }
 
     /// Prepares a request of the holder of `account`, or of a visitor.
-    pub(crate) async fn visit(&self, account: Option<AccountId>, is_auditor: bool) -> Result<Visit<'_>> {
+    pub(crate) async fn visit(
+        &self,
+        account: Option<AccountId>,
+        is_auditor: bool,
+    ) -> Result<Visit<'_>> {
         let (rpc, status) = self.connection().await?;
         let Offices { merchants, governs } = match account {
             Some(account) => names::query(&rpc, "members", json!({ "offices": account })).await?,
             None => Offices::default(),
         };
-        let viewer = Viewer { accounts: account.into_iter().chain(merchants).collect(), governs, is_auditor };
-        let (names, lag) =
-            (self.names(&rpc, status.height).await?, self.chain_height().saturating_sub(status.final_height));
-        Ok(Visit { site: self, rpc, status, lag, names, viewer, can_sign: false })
+        let viewer = Viewer {
+            accounts: account.into_iter().chain(merchants).collect(),
+            governs,
+            is_auditor,
+        };
+        let (names, lag) = (
+            self.names(&rpc, status.height).await?,
+            self.chain_height().saturating_sub(status.final_height),
+        );
+        Ok(Visit {
+            site: self,
+            rpc,
+            status,
+            lag,
+            names,
+            viewer,
+            can_sign: false,
+        })
     }
 }
 
@@ -180,16 +216,23 @@ impl Visit<'_> {
     pub(crate) fn require(&self, audience: Audience) -> Result<()> {
         let hint = match self.viewer.accounts.is_empty() {
             true => "Sign in with a key that may see it.",
-            false => "A holder sees its own account, staff see their merchant, and auditors see everything.",
+            false => {
+                "A holder sees its own account, staff see their merchant, and auditors see everything."
+            }
         };
-        self.viewer.may_see(audience).then_some(()).ok_or_else(|| denied("this page is not public", hint))
+        self.viewer
+            .may_see(audience)
+            .then_some(())
+            .ok_or_else(|| denied("this page is not public", hint))
     }
 
     /// An account, linked to its page if the caller may see that, or else to a merchant's points.
     pub(crate) fn account(&self, account: &AccountId) -> Cell {
         let cell = self.names.account_cell(account);
         match self.names.programs.get(account) {
-            _ if self.viewer.may_see(Audience::Account(*account)) => cell.link(account_path(account)),
+            _ if self.viewer.may_see(Audience::Account(*account)) => {
+                cell.link(account_path(account))
+            }
             Some(program) => cell.link(format!("/assets/{}", self.names.key(program.asset))),
             None => cell,
         }
@@ -198,16 +241,25 @@ impl Visit<'_> {
     /// Returns the links to a wallet's forms. The explorer has none.
     pub(crate) fn forms(&self, all: &[&'static str], query: &str) -> Block {
         Block::Links(
-            all.iter().filter(|_| self.can_sign).map(|name| (*name, format!("/do/{name}{query}"))).collect(),
+            all.iter()
+                .filter(|_| self.can_sign)
+                .map(|name| (*name, format!("/do/{name}{query}")))
+                .collect(),
         )
     }
 
     fn has_protocol_3(&self) -> bool {
-        self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 3)
+        self.status
+            .protocol
+            .as_ref()
+            .is_some_and(|protocol| protocol.current >= 3)
     }
 
     pub(crate) fn has_protocol_4(&self) -> bool {
-        self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 4)
+        self.status
+            .protocol
+            .as_ref()
+            .is_some_and(|protocol| protocol.current >= 4)
     }
 
     /// Whether the chain has what the phone wallet needs.
@@ -221,31 +273,56 @@ impl Visit<'_> {
 
     /// Whether the chain has a market for this asset.
     pub(crate) fn is_traded(&self, asset: AssetId) -> bool {
-        self.has_protocol_3() && (self.names.wmall() == Some(asset) || self.names.program_of(asset).is_some())
+        self.has_protocol_3()
+            && (self.names.wmall() == Some(asset) || self.names.program_of(asset).is_some())
     }
 
     /// Returns the merchants that the caller is, or works for.
     pub(crate) fn merchants(&self) -> impl Iterator<Item = &AccountId> {
-        self.viewer.accounts.iter().filter(|account| self.names.programs.contains_key(account))
+        self.viewer
+            .accounts
+            .iter()
+            .filter(|account| self.names.programs.contains_key(account))
     }
 
     /// Returns the links and warnings around a page.
     pub(crate) fn frame(&self) -> Frame<'static> {
-        let home =
-            if self.can_sign { vec![("Wallet", "/"), ("Chain", "/chain")] } else { vec![("Chain", "/")] };
-        let public = [("Blocks", "/blocks"), ("Assets", "/assets"), ("Members", "/members")];
-        let mut pages =
-            Vec::from_iter(home.into_iter().chain(public).map(|(label, path)| (label, path.to_string())));
+        let home = if self.can_sign {
+            vec![("Wallet", "/"), ("Chain", "/chain")]
+        } else {
+            vec![("Chain", "/")]
+        };
+        let public = [
+            ("Blocks", "/blocks"),
+            ("Assets", "/assets"),
+            ("Members", "/members"),
+        ];
+        let mut pages = Vec::from_iter(
+            home.into_iter()
+                .chain(public)
+                .map(|(label, path)| (label, path.to_string())),
+        );
         pages.extend(self.has_mall().then(|| ("Mall", "/mall".into())));
         pages.extend(self.names.wmall().map(|_| ("WMALL", "/equity".into())));
-        pages.extend(self.has_protocol_4().then(|| ("Contracts", "/contracts".into())));
+        pages.extend(
+            self.has_protocol_4()
+                .then(|| ("Contracts", "/contracts".into())),
+        );
         pages.extend(
             self.merchants()
                 .next()
                 .map(|merchant| ("Merchant", format!("/merchants/{}", merchant.address()))),
         );
-        pages.extend(self.viewer.may_see(Audience::Governance).then(|| ("Council", "/council".into())));
-        let role = if self.viewer.is_auditor { word(" (auditor)") } else { "" };
+        pages.extend(
+            self.viewer
+                .may_see(Audience::Governance)
+                .then(|| ("Council", "/council".into())),
+        );
+        let role = if self.viewer.is_auditor {
+            word(" (auditor)")
+        } else {
+            ""
+        };
         let banner = match () {
             () if self.status.is_stalled() => {
                 Some("The chain has stalled: transactions are waiting for a block.".into())

@@ -24,24 +24,38 @@ type Model = (Arc<HashMap<u32, Vec<u32>>>, Instant);
 
 impl Models {
     fn get(&self, merchant: &AccountId) -> Option<Model> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(merchant).cloned()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(merchant)
+            .cloned()
     }
 
     /// Learning from one shop takes at most a hundredth of the time. After a failure, the last model stays.
     async fn learn(&self, chain: &ChainClient, merchant: AccountId) {
         let started = Instant::now();
         let read = Insights { chain, merchant }.purchases().await;
-        let learn = || read.ok().map(|found| Arc::new(BoughtTogether::new(found.result).lists(SHOWN)));
+        let learn = || {
+            read.ok()
+                .map(|found| Arc::new(BoughtTogether::new(found.result).lists(SHOWN)))
+        };
         let learnt = tokio::task::spawn_blocking(learn).await.ok().flatten();
-        let model = learnt.or(self.get(&merchant).map(|(last, _)| last)).unwrap_or_default();
+        let model = learnt
+            .or(self.get(&merchant).map(|(last, _)| last))
+            .unwrap_or_default();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.remove(&merchant);
-        if let Some((&oldest, _)) =
-            all.iter().min_by_key(|(_, (_, due))| *due).filter(|_| all.len() >= MAX_SHOPS)
+        if let Some((&oldest, _)) = all
+            .iter()
+            .min_by_key(|(_, (_, due))| *due)
+            .filter(|_| all.len() >= MAX_SHOPS)
         {
             all.remove(&oldest);
         }
-        all.insert(merchant, (model, started + MIN_AGE.max(started.elapsed() * 100)));
+        all.insert(
+            merchant,
+            (model, started + MIN_AGE.max(started.elapsed() * 100)),
+        );
     }
 
     pub(crate) async fn with(&self, chain: &Arc<ChainClient>, product: &Product) -> Vec<u32> {
@@ -57,8 +71,20 @@ impl Models {
                 this.learn(&chain, merchant).await;
                 drop(turn);
             });
-            drop(tokio::time::timeout(if known.is_some() { Duration::ZERO } else { WAIT }, task).await);
+            drop(
+                tokio::time::timeout(
+                    if known.is_some() {
+                        Duration::ZERO
+                    } else {
+                        WAIT
+                    },
+                    task,
+                )
+                .await,
+            );
         }
-        self.get(&merchant).and_then(|(model, _)| model.get(&product.id).cloned()).unwrap_or_default()
+        self.get(&merchant)
+            .and_then(|(model, _)| model.get(&product.id).cloned())
+            .unwrap_or_default()
     }
 }

@@ -15,7 +15,11 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
             Part::Text(text) => text.clone(),
             Part::Amount { asset, units } => names.amount(*asset, *units),
             Part::Points { merchant, units } => names.points(merchant, *units),
-            Part::Quantity { units, decimals, unit } => format!("{} {unit}", grouped(*units, *decimals)),
+            Part::Quantity {
+                units,
+                decimals,
+                unit,
+            } => format!("{} {unit}", grouped(*units, *decimals)),
             Part::Share(bps) => percent((*bps).into()),
             Part::Account(account) => names.who(account),
             Part::Asset(asset) => names.assets.get(asset)?.symbol.clone()?,
@@ -38,10 +42,13 @@ pub(crate) fn action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> S
 
 /// Returns what the sentence of an action leaves out, such as its memo.
 pub(crate) fn notes(names: &Names, body: &Body) -> impl Iterator<Item = (&'static str, Cell)> {
-    description(body, None).notes.into_iter().map(|(name, part)| match part {
-        Part::Account(account) => (name, names.account_cell(&account)),
-        part => (name, cells::words(part.render(&mut style(names)))),
-    })
+    description(body, None)
+        .notes
+        .into_iter()
+        .map(|(name, part)| match part {
+            Part::Account(account) => (name, names.account_cell(&account)),
+            part => (name, cells::words(part.render(&mut style(names)))),
+        })
 }
 
 pub(crate) fn event(names: &Names, event: &Event) -> String {
@@ -63,5 +70,9 @@ pub(crate) fn effects(names: &Names, receipt: &Receipt) -> String {
         .iter()
         .filter(|event| !matches!(LedgerEvent::of(event), Some(LedgerEvent::Scheduled { .. })));
     let all = Vec::from_iter(shown.take(3).map(|found| event(names, found)));
-    if all.is_empty() { word("No change for this account").into() } else { all.join("; ") }
+    if all.is_empty() {
+        word("No change for this account").into()
+    } else {
+        all.join("; ")
+    }
 }

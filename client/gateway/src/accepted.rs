@@ -36,11 +36,15 @@ fn accepted(operation: &str) -> (Names, &'static [Names]) {
         "GetObject" => ("manifest partNumber proof response-* versionId", &[]),
         "PutObject" => ("", &[LOCK]),
         "CopyObject" => ("", &[COPY, LOCK]),
-        "DeleteObject" => ("versionId", &[BYPASS, "if-match-last-modified-time if-match-size"]),
+        "DeleteObject" => (
+            "versionId",
+            &[BYPASS, "if-match-last-modified-time if-match-size"],
+        ),
         "DeleteObjects" => ("delete", &[BYPASS]),
-        "GetObjectAttributes" => {
-            ("attributes versionId", &["max-parts object-attributes part-number-marker"])
-        }
+        "GetObjectAttributes" => (
+            "attributes versionId",
+            &["max-parts object-attributes part-number-marker"],
+        ),
         "ListObjects" | "ListObjectsV2" | "ListObjectVersions" | "ListMultipartUploads" => {
             (LISTING, &["optional-object-attributes"])
         }
@@ -85,9 +89,11 @@ fn accepted(operation: &str) -> (Names, &'static [Names]) {
 }
 
 pub(crate) fn has(names: Names, name: &str) -> bool {
-    names
-        .split_whitespace()
-        .any(|known| known.strip_suffix('*').map_or(known == name, |prefix| name.starts_with(prefix)))
+    names.split_whitespace().any(|known| {
+        known
+            .strip_suffix('*')
+            .map_or(known == name, |prefix| name.starts_with(prefix))
+    })
 }
 
 pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
@@ -111,9 +117,18 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
     for name in headers.keys().map(http::HeaderName::as_str) {
         let is_accepted = match name.strip_prefix("x-amz-") {
             // The guard lets these pass only if they turn their feature off.
-            Some(_) if UNSUPPORTED.iter().any(|(prefix, _)| name.starts_with(prefix)) => true,
+            Some(_)
+                if UNSUPPORTED
+                    .iter()
+                    .any(|(prefix, _)| name.starts_with(prefix)) =>
+            {
+                true
+            }
             Some(rest) if rest.starts_with("object-lock-") && headers[name].is_empty() => true,
-            Some(rest) => own_headers.iter().chain(&[COMMON, OBJECT]).any(|names| has(names, rest)),
+            Some(rest) => own_headers
+                .iter()
+                .chain(&[COMMON, OBJECT])
+                .any(|names| has(names, rest)),
             None => is_read || !RESTRICTIONS.contains(&name),
         };
         if !is_accepted {

@@ -37,48 +37,74 @@ pub(crate) fn etag_of(attributes: Option<&Attributes>, file: FileId) -> String {
 /// Collects the content headers and the user metadata of a request.
 pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
     let mut stored = Vec::new();
-    for (name, value) in headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())) {
+    for (name, value) in headers
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_bytes()))
+    {
         if name == "content-encoding" {
             // `aws-chunked` describes the request, not the object.
-            let codings: Vec<_> =
-                value.split(|b| *b == b',').filter(|coding| coding.trim_ascii() != b"aws-chunked").collect();
+            let codings: Vec<_> = value
+                .split(|b| *b == b',')
+                .filter(|coding| coding.trim_ascii() != b"aws-chunked")
+                .collect();
             stored.extend(
-                (!codings.is_empty()).then(|| (name.to_string(), codings.join(&b',').trim_ascii().to_vec())),
+                (!codings.is_empty())
+                    .then(|| (name.to_string(), codings.join(&b',').trim_ascii().to_vec())),
             );
         } else if name.starts_with("x-amz-meta-") || CONTENT_HEADERS.contains(&name) {
             stored.push((name.to_string(), value.to_vec()));
         }
     }
     stored.sort();
-    if stored.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_HEADER_BYTES {
+    if stored
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum::<usize>()
+        > MAX_HEADER_BYTES
+    {
         return Err(s3_error!(
             MetadataTooLarge,
             "content headers and user metadata are limited to {MAX_HEADER_BYTES} bytes"
         ));
     }
-    Ok(Attributes { etag: String::new(), headers: stored })
+    Ok(Attributes {
+        etag: String::new(),
+        headers: stored,
+    })
 }
 
 pub(crate) fn get(attributes: &Attributes, name: &str) -> Option<String> {
-    attributes.header(name).map(|value| String::from_utf8_lossy(value).into())
+    attributes
+        .header(name)
+        .map(|value| String::from_utf8_lossy(value).into())
 }
 
 pub(crate) fn checksum(attributes: &Attributes) -> Option<Sum> {
-    ALGORITHMS.into_iter().find_map(|name| Some((name, get(attributes, &format!("{PREFIX}{name}"))?)))
+    ALGORITHMS
+        .into_iter()
+        .find_map(|name| Some((name, get(attributes, &format!("{PREFIX}{name}"))?)))
 }
 
 pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<Sum>) {
     if let Some((name, value)) = sum {
-        let kind = if value.contains('-') { "COMPOSITE" } else { "FULL_OBJECT" };
-        attributes
-            .headers
-            .extend([(format!("{PREFIX}{name}"), value.into()), (format!("{PREFIX}type"), kind.into())]);
+        let kind = if value.contains('-') {
+            "COMPOSITE"
+        } else {
+            "FULL_OBJECT"
+        };
+        attributes.headers.extend([
+            (format!("{PREFIX}{name}"), value.into()),
+            (format!("{PREFIX}type"), kind.into()),
+        ]);
     }
 }
 
 /// Adds a header, unless its name or value is not valid in HTTP.
 pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: impl AsRef<[u8]>) {
-    if let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_bytes(value.as_ref())) {
+    if let (Ok(name), Ok(value)) = (
+        name.parse::<HeaderName>(),
+        HeaderValue::from_bytes(value.as_ref()),
+    ) {
         headers.append(name, value);
     }
 }

@@ -74,7 +74,8 @@ impl Framing {
                         let line = std::mem::take(line);
                         self.at = self.after(&line)?;
                         split.extend(
-                            matches!(self.at, Position::Trailers).then(|| Bytes::from_static(b"0\r\n")),
+                            matches!(self.at, Position::Trailers)
+                                .then(|| Bytes::from_static(b"0\r\n")),
                         );
                     }
                 }
@@ -82,11 +83,17 @@ impl Framing {
                 Position::Data(left) => {
                     let data = bytes.split_to((*left).min(bytes.len() as u64) as usize);
                     *left -= data.len() as u64;
-                    split.extend([format!("{:x}\r\n", data.len()).into(), data, Bytes::from_static(b"\r\n")]);
+                    split.extend([
+                        format!("{:x}\r\n", data.len()).into(),
+                        data,
+                        Bytes::from_static(b"\r\n"),
+                    ]);
                 }
                 Position::End([]) => self.at = Position::Header(Vec::new()),
                 Position::End(rest) => {
-                    *rest = rest.strip_prefix(&bytes.split_to(1)[..]).ok_or_else(malformed)?
+                    *rest = rest
+                        .strip_prefix(&bytes.split_to(1)[..])
+                        .ok_or_else(malformed)?
                 }
                 Position::Trailers => split.push(std::mem::take(&mut bytes)),
             }
@@ -106,22 +113,34 @@ impl Framing {
 
     /// Returns what follows a chunk's header.
     fn after(&mut self, line: &[u8]) -> S3Result<Position> {
-        let digits = str::from_utf8(line).ok().and_then(|line| line.strip_suffix("\r\n")?.split(';').next());
+        let digits = str::from_utf8(line)
+            .ok()
+            .and_then(|line| line.strip_suffix("\r\n")?.split(';').next());
         // `s3s` reads only eight digits, and so would find another size in a longer number.
         let digits = digits.filter(|digits| {
             digits.bytes().all(|b| b.is_ascii_hexdigit()) && (digits.len() <= 8 || !self.is_signed)
         });
-        let size = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()).ok_or_else(malformed)?;
+        let size = digits
+            .and_then(|digits| u64::from_str_radix(digits, 16).ok())
+            .ok_or_else(malformed)?;
         if self.is_signed && size > MAX_SIGNED_CHUNK {
             return Err(s3_error!(
                 EntityTooLarge,
                 "a signed aws-chunked chunk exceeds 16 MiB; send smaller chunks"
             ));
         }
-        let too_long =
-            || s3_error!(IncompleteBody, "an aws-chunked chunk exceeds x-amz-decoded-content-length");
+        let too_long = || {
+            s3_error!(
+                IncompleteBody,
+                "an aws-chunked chunk exceeds x-amz-decoded-content-length"
+            )
+        };
         self.left = self.left.checked_sub(size).ok_or_else(too_long)?;
-        Ok(if size == 0 { Position::Trailers } else { Position::Data(size) })
+        Ok(if size == 0 {
+            Position::Trailers
+        } else {
+            Position::Data(size)
+        })
     }
 }
 
@@ -135,7 +154,12 @@ mod tests {
 
     fn feed(is_signed: bool, body: &str, step: usize) -> Result<String, String> {
         let (mut framing, mut out) = (
-            Framing { is_signed, left: 1 << 30, at: Position::Header(vec![]), gathered: vec![] },
+            Framing {
+                is_signed,
+                left: 1 << 30,
+                at: Position::Header(vec![]),
+                gathered: vec![],
+            },
             VecDeque::new(),
         );
         for part in body.as_bytes().chunks(step) {
@@ -152,17 +176,30 @@ mod tests {
         for step in 1..40 {
             let whole = format!("{good}{good}0\r\nffffffffff:1\r\n\r\n");
             assert_eq!(feed(true, &whole, step), Ok(whole));
-            assert_eq!(feed(true, &format!("{good}1000001\r\n"), step), Err("EntityTooLarge".into()));
-            assert_eq!(feed(true, "0000010000\r\n", step), Err("IncompleteBody".into()));
+            assert_eq!(
+                feed(true, &format!("{good}1000001\r\n"), step),
+                Err("EntityTooLarge".into())
+            );
+            assert_eq!(
+                feed(true, "0000010000\r\n", step),
+                Err("IncompleteBody".into())
+            );
             for bad in ["40000001\r\n", "x\r\n", "1\r\nab", &"0".repeat(300)] {
-                assert_eq!(feed(false, bad, step), Err("IncompleteBody".into()), "{bad}");
+                assert_eq!(
+                    feed(false, bad, step),
+                    Err("IncompleteBody".into()),
+                    "{bad}"
+                );
             }
         }
     }
 
     #[test]
     fn an_unsigned_chunk_is_passed_on_as_it_arrives() {
-        assert_eq!(feed(false, "3fffffff\r\nabcdefgh", 14).unwrap(), "4\r\nabcd\r\n4\r\nefgh\r\n");
+        assert_eq!(
+            feed(false, "3fffffff\r\nabcdefgh", 14).unwrap(),
+            "4\r\nabcd\r\n4\r\nefgh\r\n"
+        );
         assert_eq!(
             feed(false, "2\r\nab\r\n0\r\nc:d\r\n\r\n", 1).unwrap(),
             "1\r\na\r\n1\r\nb\r\n0\r\nc:d\r\n\r\n"

@@ -37,7 +37,10 @@ struct Rate {
 
 impl Rate {
     fn new(per_second: u64) -> Self {
-        Self { per_second, paid_at: Instant::now().into() }
+        Self {
+            per_second,
+            paid_at: Instant::now().into(),
+        }
     }
 
     /// Returns how long `amount` has to wait, or `None` without charging it if that exceeds `patience`.
@@ -47,8 +50,11 @@ impl Rate {
         }
         let now = Instant::now();
         let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = now.max(*paid_at) + Duration::from_secs_f64(amount as f64 / self.per_second as f64);
-        Some((next - now).saturating_sub(BURST)).filter(|wait| *wait <= patience).inspect(|_| *paid_at = next)
+        let next =
+            now.max(*paid_at) + Duration::from_secs_f64(amount as f64 / self.per_second as f64);
+        Some((next - now).saturating_sub(BURST))
+            .filter(|wait| *wait <= patience)
+            .inspect(|_| *paid_at = next)
     }
 }
 
@@ -62,14 +68,25 @@ pub(crate) struct Caller {
 impl Caller {
     /// Returns the most bytes that a transfer should pass to [`Self::pace`] at once.
     pub(crate) fn step(&self) -> usize {
-        if self.bytes.per_second == 0 { usize::MAX } else { 64 << 10 }
+        if self.bytes.per_second == 0 {
+            usize::MAX
+        } else {
+            64 << 10
+        }
     }
 
     /// Waits until the caller's rate allows `bytes` more.
     pub(crate) async fn pace(&self, bytes: usize) -> S3Result {
-        let too_many =
-            || s3_error!(SlowDown, "the caller has too many transfers for its limit of bytes per second");
-        let wait = self.bytes.charge(bytes as u64, crate::memory::RESUME_WAIT).ok_or_else(too_many)?;
+        let too_many = || {
+            s3_error!(
+                SlowDown,
+                "the caller has too many transfers for its limit of bytes per second"
+            )
+        };
+        let wait = self
+            .bytes
+            .charge(bytes as u64, crate::memory::RESUME_WAIT)
+            .ok_or_else(too_many)?;
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
@@ -106,19 +123,29 @@ impl Callers {
     }
 
     pub(crate) fn origin(&self, peer: IpAddr, headers: &HeaderMap) -> Origin {
-        let is_proxy = |address: IpAddr| self.proxies.iter().any(|network| network.contains(&address));
+        let is_proxy = |address: IpAddr| {
+            self.proxies
+                .iter()
+                .any(|network| network.contains(&address))
+        };
         let mut address = peer.to_canonical();
         let scheme = header(headers, "x-forwarded-proto").filter(|_| is_proxy(address));
         // Each proxy appends its client. Whatever precedes the last untrusted address may be forged.
         let values = headers.get_all("x-forwarded-for").iter().rev();
         for hop in values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b',')) {
             let hop = String::from_utf8_lossy(hop.trim_ascii());
-            match hop.parse().or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip())) {
+            match hop
+                .parse()
+                .or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip()))
+            {
                 Ok(client) if is_proxy(address) => address = client.to_canonical(),
                 _ => break,
             }
         }
-        Origin { address, is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https") }
+        Origin {
+            address,
+            is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https"),
+        }
     }
 
     fn caller(&self, key: Option<KeyId>, address: IpAddr) -> Arc<Caller> {
@@ -130,7 +157,11 @@ impl Callers {
             }
             (None, address) => Identity::Address(address),
         };
-        let limit = if key.is_some() { self.limits.key } else { self.limits.anonymous };
+        let limit = if key.is_some() {
+            self.limits.key
+        } else {
+            self.limits.anonymous
+        };
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= MAX_CALLERS {
             known.retain(|_, caller| Arc::strong_count(caller) > 1);
@@ -154,7 +185,11 @@ impl Callers {
     ) -> S3Result<(Arc<Caller>, OwnedSemaphorePermit)> {
         let caller = self.caller(key, address);
         let Ok(running) = caller.running.clone().try_acquire_owned() else {
-            return Err(s3_error!(SlowDown, "a caller is limited to {} requests at once", self.max_running));
+            return Err(s3_error!(
+                SlowDown,
+                "a caller is limited to {} requests at once",
+                self.max_running
+            ));
         };
         let Some(delay) = caller.requests.charge(1, MAX_DELAY) else {
             return Err(s3_error!(
@@ -177,9 +212,16 @@ mod tests {
     use super::*;
 
     fn callers() -> Callers {
-        let config = crate::Config::new("g".parse().unwrap(), "127.0.0.1:1".parse().unwrap(), Vec::new());
+        let config = crate::Config::new(
+            "g".parse().unwrap(),
+            "127.0.0.1:1".parse().unwrap(),
+            Vec::new(),
+        );
         Callers::new(
-            &ConfigFile { trusted_proxies: vec!["10.0.0.0/8".into(), "::1".into()], ..config.into() },
+            &ConfigFile {
+                trusted_proxies: vec!["10.0.0.0/8".into(), "::1".into()],
+                ..config.into()
+            },
             2,
         )
     }
@@ -188,20 +230,35 @@ mod tests {
     fn only_trusted_proxies_name_the_caller() {
         for (peer, forwarded, expected) in [
             ("192.0.2.1", "192.0.2.2", "192.0.2.1"),
-            ("::ffff:10.0.0.1", "192.0.2.9, 192.0.2.2:80, 10.1.1.1", "192.0.2.2"),
+            (
+                "::ffff:10.0.0.1",
+                "192.0.2.9, 192.0.2.2:80, 10.1.1.1",
+                "192.0.2.2",
+            ),
             ("::1", "伪造, 192.0.2.2", "192.0.2.2"),
             ("::1", "192.0.2.2, unknown", "::1"),
         ] {
             let mut headers = HeaderMap::new();
             crate::attributes::set(&mut headers, "x-forwarded-for", forwarded);
-            assert_eq!(callers().origin(peer.parse().unwrap(), &headers).address.to_string(), expected);
+            assert_eq!(
+                callers()
+                    .origin(peer.parse().unwrap(), &headers)
+                    .address
+                    .to_string(),
+                expected
+            );
         }
     }
 
     #[test]
     fn an_ipv6_network_is_one_caller_with_half_of_the_connections() {
         let callers = callers();
-        let admit = |address: &str| callers.admit(None, address.parse().unwrap()).now_or_never().unwrap();
+        let admit = |address: &str| {
+            callers
+                .admit(None, address.parse().unwrap())
+                .now_or_never()
+                .unwrap()
+        };
         let _running = admit("2001:db8::1").unwrap();
         assert!(admit("2001:db8::2").is_err());
         assert!(admit("2001:db8:0:1::1").is_ok());

@@ -23,14 +23,29 @@ pub(crate) enum Outcome {
 }
 
 fn seconds(date: &str) -> Option<u64> {
-    Some(httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    Some(
+        httpdate::parse_http_date(date)
+            .ok()?
+            .duration_since(UNIX_EPOCH)
+            .ok()?
+            .as_secs(),
+    )
 }
 
 impl Validators<'_> {
     /// Returns whether a list of entity tags matches. S3 clients also send tags without quotes.
     pub(crate) fn matches(&self, list: &str, allow_weak: bool) -> bool {
-        let strong = |tag| if allow_weak { str::trim_start_matches(tag, "W/") } else { tag };
-        list == "*" || list.split(',').any(|tag| strong(tag.trim()).trim_matches('"') == self.etag)
+        let strong = |tag| {
+            if allow_weak {
+                str::trim_start_matches(tag, "W/")
+            } else {
+                tag
+            }
+        };
+        list == "*"
+            || list
+                .split(',')
+                .any(|tag| strong(tag.trim()).trim_matches('"') == self.etag)
     }
 
     /// Evaluates the conditions whose header names start with `prefix`. An invalid date is ignored.
@@ -39,11 +54,15 @@ impl Validators<'_> {
         let modified = self.modified_ms / 1000;
         let fails = match get("if-match") {
             Some(list) => !self.matches(list, false),
-            None => get("if-unmodified-since").and_then(seconds).is_some_and(|since| modified > since),
+            None => get("if-unmodified-since")
+                .and_then(seconds)
+                .is_some_and(|since| modified > since),
         };
         let unchanged = match get("if-none-match") {
             Some(list) => self.matches(list, true),
-            None => get("if-modified-since").and_then(seconds).is_some_and(|since| modified <= since),
+            None => get("if-modified-since")
+                .and_then(seconds)
+                .is_some_and(|since| modified <= since),
         };
         match (fails, unchanged) {
             (true, _) => Outcome::Failed,
@@ -56,12 +75,17 @@ impl Validators<'_> {
     /// unsatisfiable.
     pub(crate) fn range(&self, headers: &HeaderMap, size: u64) -> Option<Range<u64>> {
         let holds = |tag: &str| {
-            seconds(tag)
-                .map_or_else(|| tag != "*" && self.matches(tag, false), |at| at == self.modified_ms / 1000)
+            seconds(tag).map_or_else(
+                || tag != "*" && self.matches(tag, false),
+                |at| at == self.modified_ms / 1000,
+            )
         };
-        let asked = header(headers, "range").filter(|_| header(headers, "if-range").is_none_or(holds))?;
+        let asked =
+            header(headers, "range").filter(|_| header(headers, "if-range").is_none_or(holds))?;
         parse_range(asked).map(|(first, last)| match first {
-            Some(first) => first.min(size)..last.map_or(size, |last| last.saturating_add(1).min(size)),
+            Some(first) => {
+                first.min(size)..last.map_or(size, |last| last.saturating_add(1).min(size))
+            }
             None => size.saturating_sub(last.unwrap_or(0))..size,
         })
     }
@@ -72,7 +96,10 @@ pub(crate) fn parse_range(text: &str) -> Option<(Option<u64>, Option<u64>)> {
     let (first, last) = text.strip_prefix("bytes=")?.split_once('-')?;
     let number = |digits: &str| match digits {
         "" => Some(None),
-        _ => digits.bytes().all(|b| b.is_ascii_digit()).then(|| Some(digits.parse().unwrap_or(u64::MAX))),
+        _ => digits
+            .bytes()
+            .all(|b| b.is_ascii_digit())
+            .then(|| Some(digits.parse().unwrap_or(u64::MAX))),
     };
     match (number(first)?, number(last)?) {
         (None, None) => None,
@@ -85,11 +112,15 @@ pub(crate) fn parse_range(text: &str) -> Option<(Option<u64>, Option<u64>)> {
 mod tests {
     use super::*;
 
-    const OBJECT: Validators<'_> = Validators { etag: "a", modified_ms: 1500 };
+    const OBJECT: Validators<'_> = Validators {
+        etag: "a",
+        modified_ms: 1500,
+    };
 
     fn headers(lines: &str) -> HeaderMap {
         let pair = |line: &str| {
-            line.split_once(": ").map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+            line.split_once(": ")
+                .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
         };
         lines.split('|').filter_map(pair).collect()
     }
@@ -97,11 +128,20 @@ mod tests {
     #[test]
     fn entity_tags_take_precedence_over_dates() {
         for (lines, expected) in [
-            (r#"if-match: "b", "a"|if-unmodified-since: Thu, 01 Jan 1970 00:00:00 GMT"#, Outcome::Proceed),
+            (
+                r#"if-match: "b", "a"|if-unmodified-since: Thu, 01 Jan 1970 00:00:00 GMT"#,
+                Outcome::Proceed,
+            ),
             (r#"if-match: W/"a""#, Outcome::Failed),
             (r#"if-none-match: W/"a""#, Outcome::NotModified),
-            ("if-none-match: b|if-modified-since: Thu, 01 Jan 1970 00:00:01 GMT", Outcome::Proceed),
-            ("if-modified-since: Thu, 01 Jan 1970 00:00:01 GMT", Outcome::NotModified),
+            (
+                "if-none-match: b|if-modified-since: Thu, 01 Jan 1970 00:00:01 GMT",
+                Outcome::Proceed,
+            ),
+            (
+                "if-modified-since: Thu, 01 Jan 1970 00:00:01 GMT",
+                Outcome::NotModified,
+            ),
             ("if-unmodified-since: yesterday", Outcome::Proceed),
         ] {
             assert_eq!(OBJECT.evaluate(&headers(lines), ""), expected, "{lines}");
@@ -120,7 +160,11 @@ mod tests {
             ("1-2|if-range: \"b\"", None),
             ("1-2|if-range: \"a\"", Some(1..3)),
         ] {
-            assert_eq!(OBJECT.range(&headers(&format!("range: bytes={asked}")), 10), expected, "{asked}");
+            assert_eq!(
+                OBJECT.range(&headers(&format!("range: bytes={asked}")), 10),
+                expected,
+                "{asked}"
+            );
         }
     }
 }

@@ -189,9 +189,10 @@ impl ConfigFile {
         config::beside(path, &mut loaded.identity_dir);
         loaded.tls.iter_mut().for_each(|tls| tls.beside(path));
         loaded.ops.iter_mut().for_each(|ops| ops.beside(path));
-        loaded
-            .validate()
-            .map_err(|why| ConfigError::Invalid { path: path.display().to_string(), why: why.into() })?;
+        loaded.validate().map_err(|why| ConfigError::Invalid {
+            path: path.display().to_string(),
+            why: why.into(),
+        })?;
         Ok(loaded)
     }
 
@@ -217,7 +218,11 @@ impl ConfigFile {
     pub(crate) fn proxies(&self) -> Vec<IpNet> {
         self.trusted_proxies
             .iter()
-            .filter_map(|text| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)))
+            .filter_map(|text| {
+                text.parse()
+                    .ok()
+                    .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+            })
             .collect()
     }
 }

@@ -86,7 +86,10 @@ impl Weighter<Key, Buffers> for BySize {
 
 /// Creates a cache that keeps half of its size for new entries. By default it keeps 3%, which can be less than a
 /// chunk, and then a full cache admits no chunk.
-#[expect(clippy::expect_used, reason = "the options are constant, apart from the capacities")]
+#[expect(
+    clippy::expect_used,
+    reason = "the options are constant, apart from the capacities"
+)]
 fn cache(bytes: u64) -> Cache<Key, Buffers, BySize> {
     let options = OptionsBuilder::new()
         .shards(1)
@@ -154,7 +157,9 @@ impl Download {
         while self.ready.is_empty() && !(self.numbers.is_empty() && self.ahead.is_empty()) {
             Box::pin(self.next_chunk()).await?;
         }
-        let Some(mut bytes) = self.ready.pop_front() else { return Ok(None) };
+        let Some(mut bytes) = self.ready.pop_front() else {
+            return Ok(None);
+        };
         // A copy does not reach the client.
         if matches!(self.budget, Budget::Reserved) {
             return Ok(Some(bytes));
@@ -168,7 +173,11 @@ impl Download {
 
     async fn next_chunk(&mut self) -> S3Result {
         if self.checked.elapsed() >= RECHECK {
-            let limit = if self.client.is_wide_area() { 4 * RECHECK } else { RECHECK };
+            let limit = if self.client.is_wide_area() {
+                4 * RECHECK
+            } else {
+                RECHECK
+            };
             // While the metadata nodes are unreachable, the download continues for as long as its grants last.
             if let Ok(Err(error)) =
                 tokio::time::timeout(limit, self.client.check_access(self.file.id())).await
@@ -178,7 +187,8 @@ impl Download {
             }
             self.checked = Instant::now();
         }
-        let window = (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
+        let window =
+            (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
         while !self.numbers.is_empty() && self.ahead.len() < window {
             let memory = &self.caller.memory;
             let length = self.file.chunk_length(self.numbers.start);
@@ -194,15 +204,22 @@ impl Download {
             self.numbers.start += 1;
         }
         self.wait = RESUME_WAIT;
-        let Some((part, mut lease)) = self.ahead.pop_front() else { return Ok(()) };
+        let Some((part, mut lease)) = self.ahead.pop_front() else {
+            return Ok(());
+        };
         let mut buffers = match part {
             Either::Left(bytes) => bytes,
             Either::Right((progress, task)) => {
                 let Ok(joined) = progress.timeout(READ_TIMEOUT, task).await else {
                     tracing::warn!(name: "a_gateway_request_failed", file = %self.file.id(), "timed out reading a chunk; check the file with `wmall verify`");
-                    return Err(s3_error!(SlowDown, "the object's data cannot be read now; try again later"));
+                    return Err(s3_error!(
+                        SlowDown,
+                        "the object's data cannot be read now; try again later"
+                    ));
                 };
-                joined.map_err(|error| s3_error!(error, InternalError))?.s3()?
+                joined
+                    .map_err(|error| s3_error!(error, InternalError))?
+                    .s3()?
             }
         };
         if let Some(opener) = &mut self.opener {
@@ -221,14 +238,23 @@ impl Download {
             buffers
                 .into_iter()
                 .filter(|bytes| !bytes.is_empty())
-                .map(|bytes| Bytes::from_owner(Leased { bytes, _lease: lease.clone() })),
+                .map(|bytes| {
+                    Bytes::from_owner(Leased {
+                        bytes,
+                        _lease: lease.clone(),
+                    })
+                }),
         );
         Ok(())
     }
 
     fn read(&self, number: usize) -> Part {
-        let (content, client, file, pool) =
-            (self.content.clone(), self.client.clone(), self.file.clone(), self.pool);
+        let (content, client, file, pool) = (
+            self.content.clone(),
+            self.client.clone(),
+            self.file.clone(),
+            self.pool,
+        );
         let (id, length) = (self.file.chunks()[number], self.file.chunk_length(number));
         let offset = number as u64 * u64::from(self.file.chunk_size());
         let within = self.range.start.saturating_sub(offset) as usize
@@ -236,10 +262,11 @@ impl Download {
         if let Some(chunk) = content.cache.get(&(id, None)) {
             return Either::Left(cut(&chunk, within));
         }
-        let by_leaves =
-            self.range.end - self.range.start <= MAX_LEAF_RANGE && u64::from(length) > 2 * MAX_LEAF_RANGE;
-        let Ok(progress) =
-            content.reads.get_or_insert_with(&id, || Ok::<_, std::convert::Infallible>(Progress::default()));
+        let by_leaves = self.range.end - self.range.start <= MAX_LEAF_RANGE
+            && u64::from(length) > 2 * MAX_LEAF_RANGE;
+        let Ok(progress) = content.reads.get_or_insert_with(&id, || {
+            Ok::<_, std::convert::Infallible>(Progress::default())
+        });
         Either::Right((
             progress.clone(),
             AbortOnDropHandle::new(tokio::spawn(async move {
@@ -252,7 +279,13 @@ impl Download {
                 let reading = progress
                     .track(client.read_chunk_parts(pool, &file, number))
                     .map(|read| read.map(compact));
-                Ok(cut(&content.cache.get_or_insert_async(&(id, None), reading).await?, within))
+                Ok(cut(
+                    &content
+                        .cache
+                        .get_or_insert_async(&(id, None), reading)
+                        .await?,
+                    within,
+                ))
             })),
         ))
     }
@@ -265,14 +298,20 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
     // `s3s` needs a stream that is `Sync`.
     let mut parts = std::sync::Mutex::new(parts.fuse().boxed());
     let polling = move |context: &mut std::task::Context<'_>| {
-        parts.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner).poll_next_unpin(context)
+        parts
+            .get_mut()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
+            .poll_next_unpin(context)
     };
     s3s::dto::StreamingBlob::wrap(stream::poll_fn(polling)).into()
 }
 
 impl Content {
     pub(crate) fn new(bytes: u64) -> Self {
-        Self { cache: cache(bytes), reads: Cache::new(MAX_TRACKED_READS) }
+        Self {
+            cache: cache(bytes),
+            reads: Cache::new(MAX_TRACKED_READS),
+        }
     }
 
     /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the file is decrypted,
@@ -285,7 +324,8 @@ impl Content {
         range: Range<u64>,
         budget: Budget,
     ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
-        let opener = keys.map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())));
+        let opener =
+            keys.map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())));
         let opener = opener.transpose().map_err(ClientError::from).s3()?;
         let range = opener.as_ref().map_or(range, Opener::stored_range);
         let size = u64::from(file.chunk_size());
@@ -309,8 +349,9 @@ impl Content {
             budget,
             wait: memory::WAIT,
         };
-        let next =
-            async |mut download: Box<Download>| Ok(download.next().await?.map(|bytes| (bytes, download)));
+        let next = async |mut download: Box<Download>| {
+            Ok(download.next().await?.map(|bytes| (bytes, download)))
+        };
         Ok(stream::try_unfold(Box::new(download), next).boxed())
     }
 
@@ -326,7 +367,11 @@ impl Content {
                 .read_leaf(pool, file, number, leaf)
                 .map(|leaf| leaf.map(|leaf| [leaf].into()).ok_or(()));
             bytes.extend_from_slice(
-                &self.cache.get_or_insert_async(&(id, Some(leaf)), reading).await.ok()?[0],
+                &self
+                    .cache
+                    .get_or_insert_async(&(id, Some(leaf)), reading)
+                    .await
+                    .ok()?[0],
             );
         }
         let start = within.start % LEAF;
@@ -342,7 +387,9 @@ mod tests {
     fn a_range_is_cut_across_buffers() {
         let buffers = ["ab", "", "cde", "f"].map(Bytes::from);
         for end in 0..=6 {
-            (0..=end).for_each(|start| assert_eq!(cut(&buffers, start..end).concat(), b"abcdef"[start..end]));
+            (0..=end).for_each(|start| {
+                assert_eq!(cut(&buffers, start..end).concat(), b"abcdef"[start..end])
+            });
         }
     }
 

@@ -42,7 +42,12 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    pub(crate) fn new(store: Client, config: &ConfigFile, observer: Observer, connections: usize) -> Self {
+    pub(crate) fn new(
+        store: Client,
+        config: &ConfigFile,
+        observer: Observer,
+        connections: usize,
+    ) -> Self {
         Self {
             content: Arc::new(Content::new(config.cache)),
             manifests: Manifests::new(),
@@ -90,20 +95,29 @@ impl Call {
     }
 
     pub(crate) fn of(extensions: &Extensions) -> S3Result<Arc<Self>> {
-        extensions.get().cloned().ok_or_else(|| s3_error!(InternalError, "the request has no context"))
+        extensions
+            .get()
+            .cloned()
+            .ok_or_else(|| s3_error!(InternalError, "the request has no context"))
     }
 
     /// Records the key whose signature `s3s` has verified, if any, and applies the caller's limits.
     pub(crate) async fn sign_in(&self, credentials: Option<&Credentials>) -> S3Result {
         if let Some(credentials) = credentials {
-            let _ = self.session.set(self.gateway.sessions.get(&credentials.access_key).await?);
+            let _ = self
+                .session
+                .set(self.gateway.sessions.get(&credentials.access_key).await?);
         }
         let admitted = self
             .gateway
             .callers
-            .admit(self.session.get().map(|session| session.id), self.origin.address)
+            .admit(
+                self.session.get().map(|session| session.id),
+                self.origin.address,
+            )
             .await;
-        self.is_throttled.store(admitted.is_err(), std::sync::atomic::Ordering::Relaxed);
+        self.is_throttled
+            .store(admitted.is_err(), std::sync::atomic::Ordering::Relaxed);
         let _ = self.admitted.set(admitted?);
         Ok(())
     }
@@ -117,37 +131,61 @@ impl Call {
 
     pub(crate) fn has_scope(&self, bucket: &BucketName, access: Access) -> bool {
         self.session.get().is_some_and(|session| {
-            session.grant.scopes.iter().any(|scope| scope.allows(Some(bucket), access))
+            session
+                .grant
+                .scopes
+                .iter()
+                .any(|scope| scope.allows(Some(bucket), access))
         })
     }
 
     /// Returns the caller's user. Buckets and objects have no owner, and clients expect one.
     pub(crate) fn owner(&self) -> Option<s3s::dto::Owner> {
         let user = self.session.get()?.grant.user.to_string();
-        Some(s3s::dto::Owner { display_name: Some(user.clone()), id: Some(user) })
+        Some(s3s::dto::Owner {
+            display_name: Some(user.clone()),
+            id: Some(user),
+        })
     }
 
     /// Returns the URL under which the caller reaches an object.
     pub(crate) fn location(&self, headers: &HeaderMap, bucket: &str, key: &str) -> String {
         let host = crate::conditions::header(headers, "host").unwrap_or_default();
-        let path =
-            if self.gateway.hosts.bucket(host).is_some() { key.into() } else { format!("{bucket}/{key}") };
+        let path = if self.gateway.hosts.bucket(host).is_some() {
+            key.into()
+        } else {
+            format!("{bucket}/{key}")
+        };
         format!(
             "{}://{host}/{}",
-            if self.origin.is_https { "https" } else { "http" },
+            if self.origin.is_https {
+                "https"
+            } else {
+                "http"
+            },
             crate::presign::encode_path(&path)
         )
     }
 
     /// Rejects a request that may mean something other than the operation to which it was routed.
-    pub(crate) async fn check_understood(&self, operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
+    pub(crate) async fn check_understood(
+        &self,
+        operation: &str,
+        uri: &Uri,
+        headers: &HeaderMap,
+    ) -> S3Result {
         crate::accepted::check(operation, uri, headers)?;
-        self.gateway.hosts.check(&self.gateway.sessions.anonymous, headers, uri.path()).await
+        self.gateway
+            .hosts
+            .check(&self.gateway.sessions.anonymous, headers, uri.path())
+            .await
     }
 
     /// Returns the client that has the caller's rights.
     pub(crate) fn client(&self) -> &Client {
-        self.session.get().map_or(&self.gateway.sessions.anonymous, |session| &session.client)
+        self.session
+            .get()
+            .map_or(&self.gateway.sessions.anonymous, |session| &session.client)
     }
 
     pub(crate) async fn version(
@@ -168,17 +206,34 @@ impl Call {
     }
 
     pub(crate) async fn object(&self, wanted: &VersionRef, with_parts: bool) -> S3Result<Object> {
-        let (ResolvedObject { record, pool, file, attributes }, info) =
-            self.version(wanted, with_parts).await?;
+        let (
+            ResolvedObject {
+                record,
+                pool,
+                file,
+                attributes,
+            },
+            info,
+        ) = self.version(wanted, with_parts).await?;
         let keys = self
             .client()
             .seal_keys(&wanted.bucket)
             .await
             .s3()?
             .map(|keys| keys.for_object(attributes.as_ref()));
-        let manifest =
-            self.gateway.manifests.complete(self.client(), &self.caller()?.memory, file, pool).await?;
-        Ok(Object { record, attributes, manifest, pool, keys, info })
+        let manifest = self
+            .gateway
+            .manifests
+            .complete(self.client(), &self.caller()?.memory, file, pool)
+            .await?;
+        Ok(Object {
+            record,
+            attributes,
+            manifest,
+            pool,
+            keys,
+            info,
+        })
     }
 
     /// Streams a range of a file that the caller has just looked up.
@@ -188,13 +243,18 @@ impl Call {
         range: Range<u64>,
         budget: Budget,
     ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
-        self.gateway.content.stream(self.client(), self.caller()?, file, range, budget)
+        self.gateway
+            .content
+            .stream(self.client(), self.caller()?, file, range, budget)
     }
 
     /// Takes `bytes` from the memory budget until the response is sent.
     pub(crate) async fn reserve(&self, bytes: u64) -> S3Result {
         let lease = self.caller()?.memory.take(bytes, memory::WAIT).await?;
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner).push(lease);
+        self.memory
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(lease);
         Ok(())
     }
 }
@@ -204,7 +264,10 @@ pub(crate) fn bucket_name(text: &str) -> S3Result<BucketName> {
 }
 
 pub(crate) fn place(bucket: &str, key: &str) -> S3Result<(BucketName, ObjectName)> {
-    Ok((bucket_name(bucket)?, ObjectName::new(key).map_err(|error| s3_error!(InvalidArgument, "{error}"))?))
+    Ok((
+        bucket_name(bucket)?,
+        ObjectName::new(key).map_err(|error| s3_error!(InvalidArgument, "{error}"))?,
+    ))
 }
 
 pub(crate) fn version_ref(bucket: &str, key: &str, version: Option<&str>) -> S3Result<VersionRef> {
@@ -212,6 +275,9 @@ pub(crate) fn version_ref(bucket: &str, key: &str, version: Option<&str>) -> S3R
     Ok(VersionRef {
         bucket,
         name,
-        version: version.map(str::parse).transpose().map_err(|why| s3_error!(InvalidArgument, "{why}"))?,
+        version: version
+            .map(str::parse)
+            .transpose()
+            .map_err(|why| s3_error!(InvalidArgument, "{why}"))?,
     })
 }

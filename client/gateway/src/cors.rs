@@ -25,7 +25,10 @@ pub(crate) const REQUEST_METHOD: &str = "access-control-request-method";
 
 pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
     if !(1..=MAX_RULES).contains(&rules.len()) {
-        return Err(s3_error!(InvalidRequest, "a bucket can have 1 to {MAX_RULES} CORS rules"));
+        return Err(s3_error!(
+            InvalidRequest,
+            "a bucket can have 1 to {MAX_RULES} CORS rules"
+        ));
     }
     for rule in rules {
         if let Some(method) = rule
@@ -33,15 +36,20 @@ pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
             .iter()
             .find(|method| !["GET", "HEAD", "PUT", "POST", "DELETE"].contains(&method.as_str()))
         {
-            return Err(s3_error!(InvalidRequest, "a CORS rule cannot allow the method {method:?}"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "a CORS rule cannot allow the method {method:?}"
+            ));
         }
-        let mut patterns = rule
-            .allowed_origins
-            .iter()
-            .chain(rule.allowed_headers.iter().chain(&rule.expose_headers).flatten());
-        if let Some(bad) = patterns
-            .find(|text| text.matches('*').count() > 1 || !text.bytes().all(|byte| byte.is_ascii_graphic()))
-        {
+        let mut patterns = rule.allowed_origins.iter().chain(
+            rule.allowed_headers
+                .iter()
+                .chain(&rule.expose_headers)
+                .flatten(),
+        );
+        if let Some(bad) = patterns.find(|text| {
+            text.matches('*').count() > 1 || !text.bytes().all(|byte| byte.is_ascii_graphic())
+        }) {
             return Err(s3_error!(
                 InvalidRequest,
                 "{bad:?} must be ASCII without spaces, and can have one wildcard"
@@ -54,7 +62,9 @@ pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
 fn matches(pattern: &str, text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     match pattern.to_ascii_lowercase().split_once('*') {
-        Some((start, end)) => text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+        Some((start, end)) => text
+            .strip_prefix(start)
+            .is_some_and(|rest| rest.ends_with(end)),
         None => pattern.eq_ignore_ascii_case(&text),
     }
 }
@@ -63,9 +73,16 @@ fn matches(pattern: &str, text: &str) -> bool {
 fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<HeaderMap> {
     let rule = rules.iter().find(|rule| {
         let allows_header = |name: &str| {
-            name.is_empty() || rule.allowed_headers.iter().flatten().any(|pattern| matches(pattern, name))
+            name.is_empty()
+                || rule
+                    .allowed_headers
+                    .iter()
+                    .flatten()
+                    .any(|pattern| matches(pattern, name))
         };
-        rule.allowed_origins.iter().any(|pattern| matches(pattern, origin))
+        rule.allowed_origins
+            .iter()
+            .any(|pattern| matches(pattern, origin))
             && rule.allowed_methods.iter().any(|allowed| allowed == method)
             && asked.split(',').map(str::trim).all(allows_header)
     })?;
@@ -76,8 +93,21 @@ fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<
         ("allow-credentials", if is_for_all { "" } else { "true" }),
         ("allow-methods", &rule.allowed_methods.join(", ")),
         ("allow-headers", asked),
-        ("expose-headers", &rule.expose_headers.as_deref().unwrap_or_default().join(", ")),
-        ("max-age", &rule.max_age_seconds.map(|seconds| seconds.to_string()).unwrap_or_default()),
+        (
+            "expose-headers",
+            &rule
+                .expose_headers
+                .as_deref()
+                .unwrap_or_default()
+                .join(", "),
+        ),
+        (
+            "max-age",
+            &rule
+                .max_age_seconds
+                .map(|seconds| seconds.to_string())
+                .unwrap_or_default(),
+        ),
     ] {
         if !value.is_empty() {
             set(&mut headers, &format!("access-control-{name}"), value);
@@ -94,7 +124,10 @@ pub(crate) struct Cors {
 
 impl Cors {
     pub(crate) fn new() -> Self {
-        Self { known: Cache::new(MAX_BUCKETS), lookups: tokio::sync::Semaphore::new(MAX_LOOKUPS) }
+        Self {
+            known: Cache::new(MAX_BUCKETS),
+            lookups: tokio::sync::Semaphore::new(MAX_LOOKUPS),
+        }
     }
 
     pub(crate) fn forget(&self, bucket: &BucketName) {
@@ -109,13 +142,23 @@ impl Cors {
         method: &Method,
         asked: &HeaderMap,
     ) -> S3Result<Option<HeaderMap>> {
-        let Some(origin) = header(asked, "origin") else { return Ok(None) };
-        let Ok(bucket) = BucketName::new(bucket) else { return Ok(None) };
-        let cached = || self.known.get(&bucket).filter(|(at, _)| at.elapsed() < TTL).map(|(_, rules)| rules);
+        let Some(origin) = header(asked, "origin") else {
+            return Ok(None);
+        };
+        let Ok(bucket) = BucketName::new(bucket) else {
+            return Ok(None);
+        };
+        let cached = || {
+            self.known
+                .get(&bucket)
+                .filter(|(at, _)| at.elapsed() < TTL)
+                .map(|(_, rules)| rules)
+        };
         let loading = async {
             let waiting = tokio::time::timeout(LOOKUP_WAIT, self.lookups.acquire());
-            let _permit =
-                waiting.await.map_err(|_| s3_error!(SlowDown, "the CORS rules cannot be read now"))?;
+            let _permit = waiting
+                .await
+                .map_err(|_| s3_error!(SlowDown, "the CORS rules cannot be read now"))?;
             if let Some(rules) = cached() {
                 return Ok(rules);
             }
@@ -124,7 +167,10 @@ impl Cors {
                 Err(error) if error.code() == ErrorCode::NotFound => None,
                 found => found.s3()?,
             };
-            let rules = text.as_deref().map(crate::xml::read::<CORSConfiguration>).transpose()?;
+            let rules = text
+                .as_deref()
+                .map(crate::xml::read::<CORSConfiguration>)
+                .transpose()?;
             let rules: Arc<[CORSRule]> = rules.map(|all| all.cors_rules).unwrap_or_default().into();
             self.known.insert(bucket.clone(), (started, rules.clone()));
             S3Result::<_>::Ok(rules)
@@ -134,6 +180,11 @@ impl Cors {
             None => Box::pin(loading).await?,
         };
         let method = header(asked, REQUEST_METHOD).unwrap_or(method.as_str());
-        Ok(allow(&rules, origin, method, header(asked, "access-control-request-headers").unwrap_or_default()))
+        Ok(allow(
+            &rules,
+            origin,
+            method,
+            header(asked, "access-control-request-headers").unwrap_or_default(),
+        ))
     }
 }

@@ -17,8 +17,15 @@ pub(crate) const ALGORITHMS: [&str; 5] = ["crc32", "crc32c", "crc64nvme", "sha1"
 pub(crate) type Sum = (&'static str, String);
 
 pub(crate) fn algorithm(name: &str) -> S3Result<&'static str> {
-    let known = ALGORITHMS.into_iter().find(|known| known.eq_ignore_ascii_case(name));
-    known.ok_or_else(|| s3_error!(NotImplemented, "the checksum algorithm {name:?} is not supported"))
+    let known = ALGORITHMS
+        .into_iter()
+        .find(|known| known.eq_ignore_ascii_case(name));
+    known.ok_or_else(|| {
+        s3_error!(
+            NotImplemented,
+            "the checksum algorithm {name:?} is not supported"
+        )
+    })
 }
 
 fn hasher(algorithm: Option<&str>) -> ChecksumHasher {
@@ -54,7 +61,10 @@ impl Digests {
     /// Prepares the checks that `headers` ask for. `required` is the algorithm of the multipart upload, if any.
     pub(crate) fn new(headers: &HeaderMap, required: Option<&'static str>) -> S3Result<Self> {
         let md5 = |value: &http::HeaderValue| {
-            let decoded = BASE64.decode(value.as_bytes()).ok().filter(|md5| md5.len() == 16);
+            let decoded = BASE64
+                .decode(value.as_bytes())
+                .ok()
+                .filter(|md5| md5.len() == 16);
             decoded.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not 16 bytes in base64"))
         };
         let trailer = header(headers, "x-amz-trailer")
@@ -64,7 +74,12 @@ impl Digests {
             .into_iter()
             .filter_map(|name| Some((name, headers.get(format!("{PREFIX}{name}"))?)))
             .collect();
-        let mut named: Vec<_> = given.iter().map(|(name, _)| *name).chain(trailer).chain(required).collect();
+        let mut named: Vec<_> = given
+            .iter()
+            .map(|(name, _)| *name)
+            .chain(trailer)
+            .chain(required)
+            .collect();
         named.dedup();
         if named.len() > 1 {
             return Err(s3_error!(
@@ -78,7 +93,9 @@ impl Digests {
             expected_md5: headers.get("content-md5").map(md5).transpose()?,
             hasher: hasher(named.first().copied()),
             algorithm: named.first().copied(),
-            expected: given.first().map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into()),
+            expected: given
+                .first()
+                .map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into()),
             has_trailer: trailer.is_some(),
         })
     }
@@ -90,19 +107,33 @@ impl Digests {
 
     /// Verifies the body, and returns its MD5 and its checksum.
     pub(crate) fn finish(self, trailers: &HeaderMap) -> S3Result<([u8; 16], Option<Sum>)> {
-        let (md5, sum) = (self.md5.finalize(), self.algorithm.zip(finalize(self.hasher)));
+        let (md5, sum) = (
+            self.md5.finalize(),
+            self.algorithm.zip(finalize(self.hasher)),
+        );
         if self.expected_md5.is_some_and(|expected| expected != md5) {
             return Err(s3_error!(BadDigest, "the body does not match Content-MD5"));
         }
-        let trailer = self.algorithm.and_then(|name| header(trailers, &format!("{PREFIX}{name}")));
+        let trailer = self
+            .algorithm
+            .and_then(|name| header(trailers, &format!("{PREFIX}{name}")));
         if self.has_trailer != trailer.is_some() || trailers.len() > usize::from(self.has_trailer) {
-            return Err(s3_error!(InvalidRequest, "the trailers are not those that x-amz-trailer announced"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "the trailers are not those that x-amz-trailer announced"
+            ));
         }
         match &sum {
             Some((name, actual))
-                if [self.expected.as_deref(), trailer].into_iter().flatten().any(|e| e != actual) =>
+                if [self.expected.as_deref(), trailer]
+                    .into_iter()
+                    .flatten()
+                    .any(|e| e != actual) =>
             {
-                Err(s3_error!(BadDigest, "the body does not match {PREFIX}{name}"))
+                Err(s3_error!(
+                    BadDigest,
+                    "the body does not match {PREFIX}{name}"
+                ))
             }
             _ => Ok((md5, sum)),
         }
@@ -123,10 +154,14 @@ pub(crate) fn combine(algorithm: &str, full: bool, parts: &[(Vec<u8>, u64)]) -> 
         "crc64nvme" => (CrcAlgorithm::Crc64Nvme, 8),
         _ => return None,
     };
-    let numbers =
-        parts.iter().map(|(sum, size)| (sum.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)), *size));
-    let (sum, _) =
-        numbers.reduce(|(all, _), (sum, size)| (crc_fast::checksum_combine(crc, all, sum, size), 0))?;
+    let numbers = parts.iter().map(|(sum, size)| {
+        (
+            sum.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)),
+            *size,
+        )
+    });
+    let (sum, _) = numbers
+        .reduce(|(all, _), (sum, size)| (crc_fast::checksum_combine(crc, all, sum, size), 0))?;
     Some(BASE64.encode(&sum.to_be_bytes()[8 - width..]))
 }
 
@@ -142,8 +177,12 @@ mod tests {
                 hasher.update(text.as_bytes());
                 finalize(hasher).unwrap()
             };
-            let parts = ["one", "three", ""]
-                .map(|part| (BASE64.decode(sum(part).as_bytes()).unwrap(), part.len() as u64));
+            let parts = ["one", "three", ""].map(|part| {
+                (
+                    BASE64.decode(sum(part).as_bytes()).unwrap(),
+                    part.len() as u64,
+                )
+            });
             assert_eq!(combine(name, true, &parts), Some(sum("onethree")));
         }
     }

@@ -16,14 +16,20 @@ pub(crate) fn custom(code: &'static str, status: StatusCode, message: String) ->
 
 /// The error of reading a setting that does not exist.
 pub(crate) fn not_configured(code: &'static str) -> S3Error {
-    custom(code, StatusCode::NOT_FOUND, "the setting is not configured".into())
+    custom(
+        code,
+        StatusCode::NOT_FOUND,
+        "the setting is not configured".into(),
+    )
 }
 
 pub(crate) fn with_headers(mut error: S3Error, lines: &[(&'static str, &str)]) -> S3Error {
     let lines = lines.iter().chain(&[("content-type", "application/xml")]);
     error.set_headers(
         lines
-            .filter_map(|(name, value)| Some((http::HeaderName::from_static(name), value.parse().ok()?)))
+            .filter_map(|(name, value)| {
+                Some((http::HeaderName::from_static(name), value.parse().ok()?))
+            })
             .collect(),
     );
     error
@@ -39,27 +45,43 @@ pub(crate) fn recode(mut error: S3Error, from: S3, to: S3) -> S3Error {
 /// Tells a missing version from a missing object.
 pub(crate) fn for_version(error: S3Error, wanted: &VersionRef) -> S3Error {
     match wanted.version {
-        None if *error.code() == S3::NoSuchKey => with_headers(error, &[("x-amz-delete-marker", "false")]),
+        None if *error.code() == S3::NoSuchKey => {
+            with_headers(error, &[("x-amz-delete-marker", "false")])
+        }
         _ => recode(error, S3::NoSuchKey, S3::NoSuchVersion),
     }
 }
 
 pub(crate) fn is_marker(wanted: &VersionRef, id: VersionId) -> S3Error {
-    let code = if wanted.version.is_some() { S3::MethodNotAllowed } else { S3::NoSuchKey };
+    let code = if wanted.version.is_some() {
+        S3::MethodNotAllowed
+    } else {
+        S3::NoSuchKey
+    };
     with_headers(
         S3Error::with_message(code, format!("{wanted} is a delete marker")),
-        &[("x-amz-delete-marker", "true"), ("x-amz-version-id", &id.to_string())],
+        &[
+            ("x-amz-delete-marker", "true"),
+            ("x-amz-version-id", &id.to_string()),
+        ],
     )
 }
 
 pub(crate) fn sha256_mismatch() -> S3Error {
     let message = "the body does not match x-amz-content-sha256";
-    custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message.into())
+    custom(
+        "XAmzContentSHA256Mismatch",
+        StatusCode::BAD_REQUEST,
+        message.into(),
+    )
 }
 
 /// The error of a gateway that is revoked or expired. Another gateway may serve the caller.
 pub(crate) fn gateway_rejected() -> S3Error {
-    S3Error::with_message(S3::SlowDown, "the storage cluster does not accept this gateway's certificate")
+    S3Error::with_message(
+        S3::SlowDown,
+        "the storage cluster does not accept this gateway's certificate",
+    )
 }
 
 pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
@@ -80,7 +102,11 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         }
         ErrorCode::QuotaExceeded => return custom("QuotaExceeded", StatusCode::FORBIDDEN, reason),
         ErrorCode::ClusterFull | ErrorCode::DiskFull => {
-            return custom("InsufficientStorage", StatusCode::INSUFFICIENT_STORAGE, reason);
+            return custom(
+                "InsufficientStorage",
+                StatusCode::INSUFFICIENT_STORAGE,
+                reason,
+            );
         }
         ErrorCode::PreconditionFailed => S3::PreconditionFailed,
         ErrorCode::AlreadyExists => S3::BucketAlreadyExists,
@@ -91,8 +117,16 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         code => {
             tracing::warn!(name: "a_gateway_request_failed", %error, "a request failed in the cluster");
             let is_bug = matches!(code, ErrorCode::Internal | ErrorCode::Corrupt);
-            let message = format!("the storage cluster cannot serve the request ({code}); try again later");
-            return S3Error::with_message(if is_bug { S3::InternalError } else { S3::SlowDown }, message);
+            let message =
+                format!("the storage cluster cannot serve the request ({code}); try again later");
+            return S3Error::with_message(
+                if is_bug {
+                    S3::InternalError
+                } else {
+                    S3::SlowDown
+                },
+                message,
+            );
         }
     };
     S3Error::with_message(code, reason)
@@ -105,14 +139,22 @@ pub(crate) fn annotate(xml: &str, request_id: &str, region: &str) -> String {
             "SignatureDoesNotMatch",
             "check the secret key, and that no proxy changes the Host header or the path",
         ),
-        ("InvalidBucketName", "a bucket name has up to 63 lower-case letters, digits, hyphens and dots"),
+        (
+            "InvalidBucketName",
+            "a bucket name has up to 63 lower-case letters, digits, hyphens and dots",
+        ),
         ("KeyTooLongError", "an object name has at most 1024 bytes"),
-        ("MalformedXML", "the body is not the XML that this operation takes"),
+        (
+            "MalformedXML",
+            "the body is not the XML that this operation takes",
+        ),
     ];
     let known = MESSAGES
         .iter()
         .find(|(code, _)| xml.contains(&format!("<Code>{code}<")) && !xml.contains("<Message>"));
-    let message = known.map(|(_, message)| format!("<Message>{message}</Message>")).unwrap_or_default();
+    let message = known
+        .map(|(_, message)| format!("<Message>{message}</Message>"))
+        .unwrap_or_default();
     xml.replace(
         "</Error>",
         &format!("{message}<Region>{region}</Region><RequestId>{request_id}</RequestId></Error>"),

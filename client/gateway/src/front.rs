@@ -53,7 +53,9 @@ impl Front {
         let mut limits = s3s::config::S3Config::default();
         limits.xml_max_body_size = s3::MAX_XML_BYTES as usize;
         let mut service = S3ServiceBuilder::new(s3::Operations);
-        service.set_config(Arc::new(s3s::config::StaticConfigProvider::new(Arc::new(limits))));
+        service.set_config(Arc::new(s3s::config::StaticConfigProvider::new(Arc::new(
+            limits,
+        ))));
         service.set_auth(s3::Keys(gateway.clone()));
         service.set_access(s3::Operations);
         service.set_route(Reads);
@@ -73,7 +75,10 @@ impl Front {
         activity: Arc<Activity>,
     ) -> Result<Response<Sending>, Infallible> {
         activity.busy.store(true, Relaxed);
-        let call = Call::new(self.gateway.clone(), self.gateway.callers.origin(from, request.headers()));
+        let call = Call::new(
+            self.gateway.clone(),
+            self.gateway.callers.origin(from, request.headers()),
+        );
         let id = format!("{:016X}", self.next_id.fetch_add(1, Relaxed));
         let mut sending = Sending {
             body: Body::empty(),
@@ -89,11 +94,26 @@ impl Front {
         };
         let waits_to_send = request.headers().contains_key("expect");
         let is_empty = hyper::body::Body::is_end_stream(request.body());
-        let (bucket, _) = self.gateway.hosts.place(request.headers(), request.uri().path());
-        let admitted = if sending.method == Method::OPTIONS { call.sign_in(None).await } else { Ok(()) };
+        let (bucket, _) = self
+            .gateway
+            .hosts
+            .place(request.headers(), request.uri().path());
+        let admitted = if sending.method == Method::OPTIONS {
+            call.sign_in(None).await
+        } else {
+            Ok(())
+        };
         let Gateway { cors, sessions, .. } = &*self.gateway;
         let allowed = match admitted {
-            Ok(()) => cors.headers(&sessions.anonymous, &bucket, &sending.method, request.headers()).await,
+            Ok(()) => {
+                cors.headers(
+                    &sessions.anonymous,
+                    &bucket,
+                    &sending.method,
+                    request.headers(),
+                )
+                .await
+            }
             Err(error) => Err(error),
         };
         let mut response = match allowed {
@@ -104,15 +124,24 @@ impl Front {
             Ok(allowed) => {
                 let responding = Box::pin(self.clone().serve(request, call.clone(), id.clone()));
                 let mut response =
-                    keep_alive::respond(responding, call.is_long.notified(), keep_alive::INTERVAL).await;
+                    keep_alive::respond(responding, call.is_long.notified(), keep_alive::INTERVAL)
+                        .await;
                 response.headers_mut().extend(allowed.unwrap_or_default());
                 response
             }
         };
         let status = response.status().as_u16();
         let headers = response.headers_mut();
-        set(headers, "vary", "Origin, Access-Control-Request-Method, Access-Control-Request-Headers");
-        set(headers, "content-security-policy", "sandbox; default-src 'none'");
+        set(
+            headers,
+            "vary",
+            "Origin, Access-Control-Request-Method, Access-Control-Request-Headers",
+        );
+        set(
+            headers,
+            "content-security-policy",
+            "sandbox; default-src 'none'",
+        );
         set(headers, "x-content-type-options", "nosniff");
         set(headers, "x-amz-request-id", &id);
         set(headers, "x-amz-bucket-region", &self.gateway.region);
@@ -120,12 +149,14 @@ impl Front {
         if waits_to_send && (is_empty || status >= 300) {
             set(headers, "connection", "close");
         }
-        let declared =
-            crate::conditions::header(headers, "content-length").and_then(|length| length.parse().ok());
+        let declared = crate::conditions::header(headers, "content-length")
+            .and_then(|length| length.parse().ok());
         sending.length = if sending.method == Method::HEAD {
             Some(0)
         } else {
-            hyper::body::Body::size_hint(response.body()).exact().or(declared)
+            hyper::body::Body::size_hint(response.body())
+                .exact()
+                .or(declared)
         };
         sending.body = std::mem::take(response.body_mut());
         Ok(response.map(|_| sending))
@@ -140,7 +171,11 @@ impl Front {
         conclude(&call, &id, self.dispatch(request, &call).await)
     }
 
-    async fn dispatch(&self, request: Request<Incoming>, call: &Arc<Call>) -> S3Result<Response<Body>> {
+    async fn dispatch(
+        &self,
+        request: Request<Incoming>,
+        call: &Arc<Call>,
+    ) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let query = Query::parse(head.uri.query().unwrap_or_default());
         let (bucket, key) = self.gateway.hosts.place(&head.headers, head.uri.path());
@@ -148,7 +183,9 @@ impl Front {
         let content = match (&head.method, key.as_deref()) {
             _ if is_form => Content::Object,
             (&Method::POST, _) if query.get("uploadId").is_some() => Content::Completion,
-            (&Method::PUT, Some(key)) if !key.is_empty() && !crate::read::is_about_metadata(&query) => {
+            (&Method::PUT, Some(key))
+                if !key.is_empty() && !crate::read::is_about_metadata(&query) =>
+            {
                 Content::Object
             }
             (&Method::PUT, _) if query.get("versioning").is_some() => {
@@ -170,20 +207,25 @@ impl Front {
             return Box::pin(s3::form::upload(call, &head, body)).await;
         }
         if s3::form::is_form(&head) {
-            return Err(s3_error!(InvalidRequest, "a form's type must be sent as a header"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "a form's type must be sent as a header"
+            ));
         }
         if signed == Signed::V2 {
             Box::pin(signature_v2::verify(call, &mut head, &query)).await?;
         }
         let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
-            && let Some(read) = key.and_then(|key| Read::of(bucket, key, query, signed != Signed::Not))
+            && let Some(read) =
+                key.and_then(|key| Read::of(bucket, key, query, signed != Signed::Not))
         {
             head.extensions.insert(read);
         }
         head.extensions.insert(call.clone());
         let response = self.service.call(Request::from_parts(head, body)).await;
-        let mut response = response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
+        let mut response =
+            response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
         // `s3s` quotes every ETag, but `GetObjectAttributes` has it bare.
         if let Some(xml) = response.body().bytes().filter(|_| wants_attributes) {
             *response.body_mut() = String::from_utf8_lossy(&xml)
@@ -197,12 +239,19 @@ impl Front {
 
 /// Turns a result into its response.
 fn conclude(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response<Body> {
-    let result = call.body_error.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(result, Err);
-    let mut response = result.or_else(s3s::S3Error::to_http_response).unwrap_or_else(|_| {
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() = http::StatusCode::INTERNAL_SERVER_ERROR;
-        response
-    });
+    let result = call
+        .body_error
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .take()
+        .map_or(result, Err);
+    let mut response = result
+        .or_else(s3s::S3Error::to_http_response)
+        .unwrap_or_else(|_| {
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = http::StatusCode::INTERNAL_SERVER_ERROR;
+            response
+        });
     let status = *call.status.get_or_init(|| response.status().as_u16());
     if let Some(xml) = response.body().bytes().filter(|_| status >= 400) {
         *response.body_mut() =
@@ -220,7 +269,10 @@ fn preflight(asked: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response
     }
     let mut response = Response::new(Body::empty());
     *response.headers_mut() = allowed.ok_or_else(|| {
-        s3_error!(AccessDenied, "no CORS rule of the bucket allows this origin, method and headers")
+        s3_error!(
+            AccessDenied,
+            "no CORS rule of the bucket allows this origin, method and headers"
+        )
     })?;
     Ok(response)
 }

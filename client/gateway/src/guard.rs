@@ -30,7 +30,10 @@ const PARAMETERS: [&str; 11] = [
 /// Prefixes of the headers that ask for an unsupported feature.
 pub(crate) const UNSUPPORTED: [(&str, &str); 7] = [
     ("x-amz-server-side-encryption", "server-side encryption"),
-    ("x-amz-copy-source-server-side-encryption", "server-side encryption"),
+    (
+        "x-amz-copy-source-server-side-encryption",
+        "server-side encryption",
+    ),
     ("x-amz-mfa", "MFA delete"),
     ("x-amz-grant-", "grants; use a bucket policy"),
     ("x-amz-website-", "website redirects"),
@@ -64,15 +67,17 @@ pub(crate) fn check(headers: &mut HeaderMap, query: &Query, region: &str) -> S3R
 fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
     const MAX_PARAMETERS: usize = 256;
     if query.0.len() > MAX_PARAMETERS {
-        return Err(s3_error!(InvalidArgument, "a request can have at most {MAX_PARAMETERS} parameters"));
+        return Err(s3_error!(
+            InvalidArgument,
+            "a request can have at most {MAX_PARAMETERS} parameters"
+        ));
     }
     for (name, value) in &query.0 {
         let name = name.to_lowercase();
-        let is_header = name
-            .strip_prefix("x-amz-")
-            .map_or(matches!(name.as_str(), "content-type" | "content-md5"), |rest| {
-                !PARAMETERS.contains(&rest)
-            });
+        let is_header = name.strip_prefix("x-amz-").map_or(
+            matches!(name.as_str(), "content-type" | "content-md5"),
+            |rest| !PARAMETERS.contains(&rest),
+        );
         // The JavaScript SDK signs the checksum of an empty body into a URL that is meant for any body.
         if !is_header
             || (name.as_str(), value.as_str()) == ("x-amz-checksum-crc32", "AAAAAA==")
@@ -96,7 +101,10 @@ fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
 fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result<bool> {
     let authorization = header(headers, "authorization");
     if authorization.is_some_and(|value| !value.starts_with(ALGORITHM)) {
-        return Err(s3_error!(InvalidRequest, "only the signatures AWS4-HMAC-SHA256 and V2 are supported"));
+        return Err(s3_error!(
+            InvalidRequest,
+            "only the signatures AWS4-HMAC-SHA256 and V2 are supported"
+        ));
     }
     let (credential, signed) = match (query.get("X-Amz-Signature"), authorization) {
         (None, None) if !headers.contains_key("authorization") => return Ok(false),
@@ -111,16 +119,23 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
                     "X-Amz-Expires must be at most 604800 seconds"
                 ));
             }
-            (query.get("X-Amz-Credential"), query.get("X-Amz-SignedHeaders"))
+            (
+                query.get("X-Amz-Credential"),
+                query.get("X-Amz-SignedHeaders"),
+            )
         }
         (None, Some(value)) => {
             // Only one strict form is accepted, so that `s3s` cannot read another list of headers from it.
-            let fields: Vec<&str> =
-                value.trim_start_matches(ALGORITHM).split(',').map(str::trim_start).collect();
+            let fields: Vec<&str> = value
+                .trim_start_matches(ALGORITHM)
+                .split(',')
+                .map(str::trim_start)
+                .collect();
             match fields[..] {
-                [credential, signed, _] if !fields.concat().contains(char::is_whitespace) => {
-                    (credential.strip_prefix("Credential="), signed.strip_prefix("SignedHeaders="))
-                }
+                [credential, signed, _] if !fields.concat().contains(char::is_whitespace) => (
+                    credential.strip_prefix("Credential="),
+                    signed.strip_prefix("SignedHeaders="),
+                ),
                 _ => {
                     return Err(s3_error!(
                         AuthorizationHeaderMalformed,
@@ -129,44 +144,76 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
                 }
             }
         }
-        _ => return Err(s3_error!(InvalidArgument, "a request must have exactly one signature")),
+        _ => {
+            return Err(s3_error!(
+                InvalidArgument,
+                "a request must have exactly one signature"
+            ));
+        }
     };
     let scope: Vec<&str> = credential.unwrap_or_default().split('/').collect();
     // Clients ask for a bucket's region with a signature for the default region.
-    let is_right =
-        |signed: &str| signed == region || (signed == "us-east-1" && query.get("location").is_some());
+    let is_right = |signed: &str| {
+        signed == region || (signed == "us-east-1" && query.get("location").is_some())
+    };
     if !matches!(scope[..], [_, _, signed, "s3", _] if is_right(signed)) {
         return Err(s3_error!(
             AuthorizationHeaderMalformed,
             "the request must be signed for the service s3 in the region '{region}'"
         ));
     }
-    let must_be_signed =
-        |name: &&str| *name == "host" || (name.starts_with("x-amz-") && *name != "x-amz-content-sha256");
+    let must_be_signed = |name: &&str| {
+        *name == "host" || (name.starts_with("x-amz-") && *name != "x-amz-content-sha256")
+    };
     // `s3s` leaves a value that is not text out of the signature.
     let is_covered = |name: &str| {
         signed.unwrap_or_default().split(';').any(|s| s == name)
-            && headers.get_all(name).iter().all(|v| std::str::from_utf8(v.as_bytes()).is_ok())
+            && headers
+                .get_all(name)
+                .iter()
+                .all(|v| std::str::from_utf8(v.as_bytes()).is_ok())
     };
-    match headers.keys().map(http::HeaderName::as_str).filter(must_be_signed).find(|name| !is_covered(name)) {
+    match headers
+        .keys()
+        .map(http::HeaderName::as_str)
+        .filter(must_be_signed)
+        .find(|name| !is_covered(name))
+    {
         Some(name) => Err(s3_error!(AccessDenied, "the header {name} is not signed")),
         None => Ok(true),
     }
 }
 
 pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
-    if headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum::<usize>() > MAX_HEADER_BYTES
+    if headers
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len())
+        .sum::<usize>()
+        > MAX_HEADER_BYTES
     {
-        return Err(s3_error!(RequestHeaderSectionTooLarge, "the headers exceed {MAX_HEADER_BYTES} bytes"));
+        return Err(s3_error!(
+            RequestHeaderSectionTooLarge,
+            "the headers exceed {MAX_HEADER_BYTES} bytes"
+        ));
     }
-    let unsupported = |what: &str| Err(s3_error!(NotImplemented, "this gateway does not support {what}"));
-    for (name, value) in headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())) {
+    let unsupported = |what: &str| {
+        Err(s3_error!(
+            NotImplemented,
+            "this gateway does not support {what}"
+        ))
+    };
+    for (name, value) in headers
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_bytes()))
+    {
         if value.is_empty() || value.eq_ignore_ascii_case(b"false") {
             continue;
         }
         match (name, name.strip_prefix(PREFIX)) {
             ("x-amz-storage-class", _) if value != b"STANDARD" => {
-                return unsupported("a storage class on upload; move objects with a lifecycle rule");
+                return unsupported(
+                    "a storage class on upload; move objects with a lifecycle rule",
+                );
             }
             (_, Some("mode" | "type" | "algorithm")) => {}
             (_, Some(name)) => _ = digests::algorithm(name)?,
@@ -186,10 +233,15 @@ mod tests {
     #[test]
     fn a_header_counts_as_signed_only_under_its_exact_name() {
         let passes = |signed: &str| {
-            let authorization =
-                format!("{ALGORITHM}Credential=k/d/r/s3/aws4_request, SignedHeaders={signed},Signature=0");
-            let lines = [("authorization", authorization.as_str()), ("x-amz-copy-source", "b/k")];
-            let headers = lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            let authorization = format!(
+                "{ALGORITHM}Credential=k/d/r/s3/aws4_request, SignedHeaders={signed},Signature=0"
+            );
+            let lines = [
+                ("authorization", authorization.as_str()),
+                ("x-amz-copy-source", "b/k"),
+            ];
+            let headers =
+                lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
             check(&mut headers.into_iter().collect(), &Query::parse(""), "r").is_ok()
         };
         assert!(passes("host;x-amz-copy-source"));

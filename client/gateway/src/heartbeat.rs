@@ -29,13 +29,20 @@ pub(crate) struct Heartbeat {
 }
 
 fn validity(from_ms: u64, until_ms: u64) -> Validity {
-    Validity { left_ms: until_ms.saturating_sub(now_ms()), total_ms: until_ms.saturating_sub(from_ms) }
+    Validity {
+        left_ms: until_ms.saturating_sub(now_ms()),
+        total_ms: until_ms.saturating_sub(from_ms),
+    }
 }
 
 fn validity_of(certificate: &[u8]) -> Option<Validity> {
-    let period = x509_parser::parse_x509_certificate(certificate).ok()?.1.validity().clone();
-    let [from, until] =
-        [period.not_before, period.not_after].map(|at| u64::try_from(at.timestamp()).unwrap_or(0) * 1000);
+    let period = x509_parser::parse_x509_certificate(certificate)
+        .ok()?
+        .1
+        .validity()
+        .clone();
+    let [from, until] = [period.not_before, period.not_after]
+        .map(|at| u64::try_from(at.timestamp()).unwrap_or(0) * 1000);
     Some(validity(from, until))
 }
 
@@ -48,10 +55,13 @@ impl Heartbeat {
             totals.retain(|(at, _)| at.elapsed() < WINDOW);
             totals.push_back((Instant::now(), total));
             let traffic = self.gateway.observer.since(totals[0].1);
-            let identity = Identity::load(&self.identity_dir).map(|identity| identity.peer().clone());
+            let identity =
+                Identity::load(&self.identity_dir).map(|identity| identity.peer().clone());
             let report = GatewayReport {
                 failed: traffic.failed,
-                identity: identity.map(|peer| validity(peer.issued_ms, peer.expires_ms)).unwrap_or_default(),
+                identity: identity
+                    .map(|peer| validity(peer.issued_ms, peer.expires_ms))
+                    .unwrap_or_default(),
                 https: self.tls.as_mut().and_then(|tls| {
                     if tls.has_invalid_files() {
                         Some(Validity::default())
@@ -66,14 +76,19 @@ impl Heartbeat {
                 self.store.report_traffic(traffic)
             );
             let error = mapped.and(reported).err();
-            self.gateway
-                .is_rejected
-                .store(error.as_ref().is_some_and(|error| error.code() == ErrorCode::Denied), Relaxed);
+            self.gateway.is_rejected.store(
+                error
+                    .as_ref()
+                    .is_some_and(|error| error.code() == ErrorCode::Denied),
+                Relaxed,
+            );
             if let Some(error) = &error {
                 tracing::warn!(name: "a_gateway_is_not_ready", %error, "cannot report to the metadata nodes");
             }
             self.readiness
-                .send_replace(error.map_or(Readiness::Ready, |error| Readiness::NotReady(error.to_string())));
+                .send_replace(error.map_or(Readiness::Ready, |error| {
+                    Readiness::NotReady(error.to_string())
+                }));
             supervisor::alive();
             tokio::time::sleep(INTERVAL).await;
         }

@@ -29,33 +29,53 @@ pub(crate) struct Hosts {
 
 impl Hosts {
     pub(crate) fn new(domain: Option<String>) -> Self {
-        Self { domain, absent: Arc::new(Cache::new(MAX_NAMES)) }
+        Self {
+            domain,
+            absent: Arc::new(Cache::new(MAX_NAMES)),
+        }
     }
 
     /// Rejects a request whose host, outside the domain, starts with one bucket, and whose path starts with another. It
     /// is probably meant for the first, and would be served from the second.
-    pub(crate) async fn check(&self, anonymous: &Client, headers: &http::HeaderMap, path: &str) -> S3Result {
+    pub(crate) async fn check(
+        &self,
+        anonymous: &Client,
+        headers: &http::HeaderMap,
+        path: &str,
+    ) -> S3Result {
         let host = header(headers, "host")
             .and_then(|host| host.split(':').next())
             .unwrap_or_default()
             .to_lowercase();
         let (addressed, _) = self.place(headers, path);
         let is_known = self.domain.as_ref() == Some(&host) || self.bucket(&host).is_some();
-        if is_known || host.parse::<Ipv4Addr>().is_ok() || matches!(addressed.as_str(), "" | CID_BUCKET) {
+        if is_known
+            || host.parse::<Ipv4Addr>().is_ok()
+            || matches!(addressed.as_str(), "" | CID_BUCKET)
+        {
             return Ok(());
         }
-        let names =
-            Vec::from_iter(host.match_indices('.').filter_map(|(at, _)| BucketName::new(&host[..at]).ok()));
+        let names = Vec::from_iter(
+            host.match_indices('.')
+                .filter_map(|(at, _)| BucketName::new(&host[..at]).ok()),
+        );
         for name in names {
             if name.as_str() == addressed
-                || self.absent.get(&name).is_some_and(|at| at.elapsed() < ABSENT_TTL)
+                || self
+                    .absent
+                    .get(&name)
+                    .is_some_and(|at| at.elapsed() < ABSENT_TTL)
             {
                 continue;
             }
             let started = Instant::now();
             match anonymous.is_public(name.clone()).await {
-                Err(error) if error.code() == ErrorCode::NotFound => self.absent.insert(name, started),
-                Err(error) if error.code() != ErrorCode::Denied => return Err(from_cluster(&error)),
+                Err(error) if error.code() == ErrorCode::NotFound => {
+                    self.absent.insert(name, started)
+                }
+                Err(error) if error.code() != ErrorCode::Denied => {
+                    return Err(from_cluster(&error));
+                }
                 _ => {
                     return Err(s3_error!(
                         InvalidRequest,
@@ -70,14 +90,21 @@ impl Hosts {
 
     pub(crate) fn bucket(&self, host: &str) -> Option<String> {
         let host = host.split(':').next()?.to_lowercase();
-        Some(host.strip_suffix(self.domain.as_deref()?)?.strip_suffix('.')?.into())
+        Some(
+            host.strip_suffix(self.domain.as_deref()?)?
+                .strip_suffix('.')?
+                .into(),
+        )
     }
 
     /// Returns the bucket that a request addresses, and the key if a slash follows the bucket. `s3s` rejects a path
     /// that is not UTF-8.
     pub(crate) fn place(&self, headers: &http::HeaderMap, path: &str) -> (String, Option<String>) {
         let path = percent_decode_str(path.strip_prefix('/').unwrap_or(path)).decode_utf8_lossy();
-        match (header(headers, "host").and_then(|host| self.bucket(host)), path.split_once('/')) {
+        match (
+            header(headers, "host").and_then(|host| self.bucket(host)),
+            path.split_once('/'),
+        ) {
             (Some(bucket), _) => (bucket, Some(path.into())),
             (None, Some((bucket, key))) => (bucket.into(), Some(key.into())),
             (None, None) => (path.into(), None),
@@ -87,6 +114,9 @@ impl Hosts {
 
 impl S3Host for Hosts {
     fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
-        Ok(self.bucket(host).into_iter().fold(VirtualHost::new(host), VirtualHost::with_bucket))
+        Ok(self
+            .bucket(host)
+            .into_iter()
+            .fold(VirtualHost::new(host), VirtualHost::with_bucket))
     }
 }

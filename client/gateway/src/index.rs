@@ -19,7 +19,11 @@ const FOOT: &str = "</pre></body></html>\n";
 
 /// Returns the link for a name below the prefix, unless a browser would resolve it to somewhere else.
 fn link(name: &str) -> Option<String> {
-    let text = name.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
+    let text = name
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;");
     (!matches!(name.trim_end_matches('/'), "" | "." | ".."))
         .then(|| format!("<a href=\"{}\">{text}</a>\n", encode_path(name)))
 }
@@ -31,28 +35,61 @@ async fn page(
     prefix: &str,
     after: Option<ObjectName>,
 ) -> S3Result<Option<(String, Option<ObjectName>)>> {
-    let (entries, more) = call.client().list_tagged(bucket.clone(), (prefix, "/"), after, 1000).await.s3()?;
-    let links =
-        entries.iter().filter_map(|(entry, _)| link(entry.name().as_str().strip_prefix(prefix)?)).collect();
-    Ok(entries.last().map(|(last, _)| (links, more.then(|| last.name().clone()))))
+    let (entries, more) = call
+        .client()
+        .list_tagged(bucket.clone(), (prefix, "/"), after, 1000)
+        .await
+        .s3()?;
+    let links = entries
+        .iter()
+        .filter_map(|(entry, _)| link(entry.name().as_str().strip_prefix(prefix)?))
+        .collect();
+    Ok(entries
+        .last()
+        .map(|(last, _)| (links, more.then(|| last.name().clone()))))
 }
 
-pub(crate) async fn index(call: Arc<Call>, bucket: BucketName, prefix: String) -> S3Result<S3Response<Body>> {
+pub(crate) async fn index(
+    call: Arc<Call>,
+    bucket: BucketName,
+    prefix: String,
+) -> S3Result<S3Response<Body>> {
     let (first, next) = match page(&call, &bucket, &prefix, None).await? {
         None if !prefix.is_empty() => {
-            return Err(s3_error!(NoSuchKey, "there is no object below {bucket}/{prefix}"));
+            return Err(s3_error!(
+                NoSuchKey,
+                "there is no object below {bucket}/{prefix}"
+            ));
         }
         found => found.unwrap_or_default(),
     };
-    call.reserve(if next.is_some() { LISTING_BYTES } else { first.len() as u64 }).await?;
+    call.reserve(if next.is_some() {
+        LISTING_BYTES
+    } else {
+        first.len() as u64
+    })
+    .await?;
     let rest = stream::try_unfold(next, move |after| {
         let (call, bucket, prefix) = (call.clone(), bucket.clone(), prefix.clone());
-        async move { if after.is_some() { page(&call, &bucket, &prefix, after).await } else { Ok(None) } }
+        async move {
+            if after.is_some() {
+                page(&call, &bucket, &prefix, after).await
+            } else {
+                Ok(None)
+            }
+        }
     });
-    let parts = stream::iter([Ok(HEAD.into()), Ok(first)]).chain(rest).chain(stream::iter([Ok(FOOT.into())]));
-    let mut response =
-        S3Response::new(crate::content::body(parts.map(|text: S3Result<String>| text.map(Bytes::from))));
-    set(&mut response.headers, "content-type", "text/html; charset=utf-8");
+    let parts = stream::iter([Ok(HEAD.into()), Ok(first)])
+        .chain(rest)
+        .chain(stream::iter([Ok(FOOT.into())]));
+    let mut response = S3Response::new(crate::content::body(
+        parts.map(|text: S3Result<String>| text.map(Bytes::from)),
+    ));
+    set(
+        &mut response.headers,
+        "content-type",
+        "text/html; charset=utf-8",
+    );
     Ok(response)
 }
 

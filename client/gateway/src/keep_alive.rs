@@ -30,8 +30,15 @@ pub(crate) async fn respond(
         let Ok(response) = tokio::time::timeout(interval, &mut responding).await else {
             return Some((Bytes::from_static(b" "), Some(responding)));
         };
-        let xml = response.into_body().store_all_limited(usize::MAX).await.unwrap_or_default();
-        Some((xml.slice_ref(xml.strip_prefix(DECLARATION).unwrap_or(&xml)), None))
+        let xml = response
+            .into_body()
+            .store_all_limited(usize::MAX)
+            .await
+            .unwrap_or_default();
+        Some((
+            xml.slice_ref(xml.strip_prefix(DECLARATION).unwrap_or(&xml)),
+            None,
+        ))
     });
     let parts = stream::iter([Bytes::from_static(DECLARATION)]).chain(rest);
     let mut response = Response::new(crate::content::body(parts.map(Ok::<_, Infallible>)));
@@ -46,13 +53,24 @@ mod tests {
     #[tokio::test]
     async fn a_late_error_follows_white_space_in_one_document() {
         let (finish, finished) = tokio::sync::oneshot::channel();
-        let response =
-            respond(Box::pin(async { finished.await.unwrap() }), async {}, Duration::from_millis(1)).await;
+        let response = respond(
+            Box::pin(async { finished.await.unwrap() }),
+            async {},
+            Duration::from_millis(1),
+        )
+        .await;
         assert_eq!(response.status(), 200);
         let mut body = response.into_body().map(Result::unwrap);
         assert_eq!(body.next().await.unwrap(), DECLARATION);
         assert_eq!(body.next().await.unwrap(), " ");
-        finish.send(s3s::s3_error!(SlowDown).to_http_response().unwrap()).unwrap();
-        assert!(body.next().await.unwrap().starts_with(b"<Error><Code>SlowDown"));
+        finish
+            .send(s3s::s3_error!(SlowDown).to_http_response().unwrap())
+            .unwrap();
+        assert!(
+            body.next()
+                .await
+                .unwrap()
+                .starts_with(b"<Error><Code>SlowDown")
+        );
     }
 }

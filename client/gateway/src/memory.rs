@@ -32,7 +32,11 @@ pub(crate) struct Memory {
 
 impl Memory {
     pub(crate) fn new(total: u64) -> Arc<Self> {
-        Arc::new(Self { total, used: Mutex::default(), freed: Notify::new() })
+        Arc::new(Self {
+            total,
+            used: Mutex::default(),
+            freed: Notify::new(),
+        })
     }
 
     fn used(&self) -> MutexGuard<'_, Used> {
@@ -44,7 +48,12 @@ impl Memory {
     }
 
     pub(crate) fn share(self: &Arc<Self>, is_anonymous: bool) -> Arc<Share> {
-        Arc::new(Share { memory: self.clone(), is_anonymous, held: 0.into(), queue: Default::default() })
+        Arc::new(Share {
+            memory: self.clone(),
+            is_anonymous,
+            held: 0.into(),
+            queue: Default::default(),
+        })
     }
 }
 
@@ -68,10 +77,16 @@ enum Need {
 impl Share {
     fn try_add(&self, bytes: u64, need: Need) -> bool {
         let mut used = self.memory.used();
-        let Some(left) = (self.memory.total - used.all).checked_sub(bytes) else { return false };
+        let Some(left) = (self.memory.total - used.all).checked_sub(bytes) else {
+            return false;
+        };
         let most = left.saturating_mul(if bytes <= SMALL_BYTES { 7 } else { 3 });
         let held = self.held.load(Relaxed) + bytes;
-        let of_group = if self.is_anonymous { used.anonymous + bytes } else { held };
+        let of_group = if self.is_anonymous {
+            used.anonymous + bytes
+        } else {
+            held
+        };
         let fits = match need {
             Need::Spare => of_group <= left / 2 && left >= self.memory.total / 8,
             // An address gets at most half of what the others have left.
@@ -105,12 +120,18 @@ impl Share {
                 "the caller's transfers use its whole share of the gateway's memory; try again later"
             ));
         }
-        Ok(Lease { share: self.clone(), bytes })
+        Ok(Lease {
+            share: self.clone(),
+            bytes,
+        })
     }
 
     /// Takes `bytes` only while the caller uses little of its share.
     pub(crate) fn spare(self: &Arc<Self>, bytes: u64) -> Option<Lease> {
-        self.try_add(bytes, Need::Spare).then(|| Lease { share: self.clone(), bytes })
+        self.try_add(bytes, Need::Spare).then(|| Lease {
+            share: self.clone(),
+            bytes,
+        })
     }
 }
 
@@ -123,7 +144,12 @@ pub(crate) struct Lease {
 impl Lease {
     /// Changes the size, and returns whether it could. The lease grows only by [spare](Share::spare) memory.
     pub(crate) fn resize(&mut self, bytes: u64) -> bool {
-        let Share { memory, is_anonymous, held, .. } = &*self.share;
+        let Share {
+            memory,
+            is_anonymous,
+            held,
+            ..
+        } = &*self.share;
         if bytes > self.bytes && !self.share.try_add(bytes - self.bytes, Need::Spare) {
             return false;
         }

@@ -47,7 +47,12 @@ pub fn check(config: &Config) -> Result<(), RunError> {
         ("listen", Some(config.listen)),
         ("ops.listen", config.ops.as_ref().map(|ops| ops.listen)),
     ])?;
-    config.tls.clone().map(Tls::new).transpose().map_err(|why| format!("`tls`: {why}"))?;
+    config
+        .tls
+        .clone()
+        .map(Tls::new)
+        .transpose()
+        .map_err(|why| format!("`tls`: {why}"))?;
     Ok(config.ops.iter().try_for_each(|ops| ops.check_files())?)
 }
 
@@ -77,19 +82,26 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
             Observer::new(&metrics, config.access_log)?,
             connections,
         ));
-        let (report, readiness) =
-            watch::channel(Readiness::NotReady("the cluster has not responded yet".into()));
+        let (report, readiness) = watch::channel(Readiness::NotReady(
+            "the cluster has not responded yet".into(),
+        ));
         let ops = GatewayOps {
-            free: metrics
-                .gauge("wmall_gateway_free_memory_bytes", "Unused part of the memory for transfers.")?,
-            certificate: metrics
-                .ratio("wmall_certificate_seconds", "Seconds until the process's certificate expires.")?,
+            free: metrics.gauge(
+                "wmall_gateway_free_memory_bytes",
+                "Unused part of the memory for transfers.",
+            )?,
+            certificate: metrics.ratio(
+                "wmall_certificate_seconds",
+                "Seconds until the process's certificate expires.",
+            )?,
             gateway: gateway.clone(),
             client,
             readiness,
         };
         wmall_runtime::files::show_limit(&metrics, file_limit)?;
-        Telemetry::new(ops, metrics).serve(config.ops.clone(), shutdown.clone()).await?;
+        Telemetry::new(ops, metrics)
+            .serve(config.ops.clone(), shutdown.clone())
+            .await?;
         let tls = || config.tls.clone().map(Tls::new).transpose();
         let heartbeat = Heartbeat {
             store: store.clone(),
@@ -129,7 +141,12 @@ impl Ops for GatewayOps {
 
     fn refresh(&self) -> Option<&Metrics> {
         set(&self.free, self.gateway.callers.memory.free());
-        self.certificate.set(self.client.certificate_left().unwrap_or_default().as_secs_f64());
+        self.certificate.set(
+            self.client
+                .certificate_left()
+                .unwrap_or_default()
+                .as_secs_f64(),
+        );
         None
     }
 }

@@ -35,7 +35,11 @@ pub(crate) struct Object {
 
 impl Object {
     pub(crate) fn source(&self) -> SourceFile {
-        SourceFile { file: self.manifest.clone(), pool: self.pool, keys: self.keys.clone() }
+        SourceFile {
+            file: self.manifest.clone(),
+            pool: self.pool,
+            keys: self.keys.clone(),
+        }
     }
 }
 
@@ -55,7 +59,9 @@ pub(crate) struct Manifests {
 impl Manifests {
     pub(crate) fn new() -> Self {
         // An estimate of one item gives one shard, which can hold a manifest as large as the cache.
-        Self { cache: Cache::with_weighter(1, CACHE_BYTES, BySize) }
+        Self {
+            cache: Cache::with_weighter(1, CACHE_BYTES, BySize),
+        }
     }
 
     /// Returns the verified manifest of a file that `client` has looked up.
@@ -70,8 +76,12 @@ impl Manifests {
         let count = file.record.chunk_count();
         let loading = async {
             // The chunk ids, and the tree that verifies them.
-            let _lease = memory.take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT).await?;
-            Ok(Arc::new(client.complete_manifest(file, Some(pool)).await.s3()?.0))
+            let _lease = memory
+                .take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT)
+                .await?;
+            Ok(Arc::new(
+                client.complete_manifest(file, Some(pool)).await.s3()?.0,
+            ))
         };
         if count < MIN_CACHED_CHUNKS {
             loading.await

@@ -52,7 +52,10 @@ impl Observer {
         let log = access_log.then(|| {
             let (log, lines) = sync_channel::<Access>(LOG_QUEUE);
             std::thread::spawn(move || {
-                for line in lines.iter().filter_map(|line| serde_json::to_string(&line).ok()) {
+                for line in lines
+                    .iter()
+                    .filter_map(|line| serde_json::to_string(&line).ok())
+                {
                     let _ = writeln!(std::io::stdout(), "{line}");
                 }
             });
@@ -71,7 +74,10 @@ impl Observer {
                 "method",
                 &METHODS,
             )?,
-            sent: metrics.counter("wmall_gateway_sent_bytes_total", "Bytes of response bodies.")?,
+            sent: metrics.counter(
+                "wmall_gateway_sent_bytes_total",
+                "Bytes of response bodies.",
+            )?,
             aborted: metrics.counter(
                 "wmall_gateway_aborted_total",
                 "Responses that were cut off because data could not be read.",
@@ -103,16 +109,27 @@ impl Observer {
     }
 
     pub(crate) fn record(&self, access: Access, took: Duration) {
-        let method = METHODS.into_iter().find(|method| *method == access.method).unwrap_or("other");
-        self.responses.with_label_values(&[CLASSES[usize::from(access.status / 100).clamp(2, 5) - 2]]).inc();
-        self.seconds.with_label_values(&[method]).observe(took.as_secs_f64());
+        let method = METHODS
+            .into_iter()
+            .find(|method| *method == access.method)
+            .unwrap_or("other");
+        self.responses
+            .with_label_values(&[CLASSES[usize::from(access.status / 100).clamp(2, 5) - 2]])
+            .inc();
+        self.seconds
+            .with_label_values(&[method])
+            .observe(took.as_secs_f64());
 
         self.aborted.inc_by(access.aborted.into());
         self.throttled.fetch_add(access.throttled.into(), Relaxed);
         if access.aborted || matches!(access.status, 500 | 503 | 507) && !access.throttled {
             self.failed.fetch_add(1, Relaxed);
         }
-        if self.log.as_ref().is_some_and(|log| log.try_send(access).is_err()) {
+        if self
+            .log
+            .as_ref()
+            .is_some_and(|log| log.try_send(access).is_err())
+        {
             self.dropped.inc();
         }
     }

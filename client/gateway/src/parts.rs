@@ -24,15 +24,21 @@ pub(crate) fn encode(parts: &[Part], sums: &[(Vec<u8>, u64)]) -> Vec<u8> {
 
 /// Returns no parts unless they add up to the object's `size`.
 pub(crate) fn decode(layout: &[u8], size: u64) -> Vec<StoredPart> {
-    let Some((width, rest)) = layout.split_first() else { return Vec::new() };
+    let Some((width, rest)) = layout.split_first() else {
+        return Vec::new();
+    };
     let mut end = 0u64;
-    let parts = rest.chunks_exact(8 + usize::from(*width)).filter_map(<[u8]>::split_first_chunk).map(
-        |(size, sum)| {
+    let parts = rest
+        .chunks_exact(8 + usize::from(*width))
+        .filter_map(<[u8]>::split_first_chunk)
+        .map(|(size, sum)| {
             let start = end;
             end = end.saturating_add(u64::from_be_bytes(*size));
-            StoredPart { range: start..end, checksum: (!sum.is_empty()).then(|| BASE64.encode(sum)) }
-        },
-    );
+            StoredPart {
+                range: start..end,
+                checksum: (!sum.is_empty()).then(|| BASE64.encode(sum)),
+            }
+        });
     let parts = parts.collect();
     if end == size { parts } else { Vec::new() }
 }

@@ -10,7 +10,11 @@ use wmall_proto::ids::to_hex;
 /// Longest validity period of a presigned URL.
 pub const MAX_PRESIGNED: Duration = Duration::from_secs(7 * 86_400);
 /// All but the unreserved characters of RFC 3986.
-const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
 const PATH: &AsciiSet = &COMPONENT.remove(b'/');
 
 /// Percent-encodes the path of a URL.
@@ -25,9 +29,16 @@ pub(crate) fn encode_component(text: &str) -> String {
 /// Signs a message for a credential scope.
 pub(crate) fn signature(secret: &str, scope: &str, message: &str) -> String {
     let sign = |key: Vec<u8>, part: &str| {
-        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
+        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes())
+            .as_ref()
+            .to_vec()
     };
-    to_hex(&scope.split('/').chain([message]).fold(format!("AWS4{secret}").into_bytes(), sign))
+    to_hex(
+        &scope
+            .split('/')
+            .chain([message])
+            .fold(format!("AWS4{secret}").into_bytes(), sign),
+    )
 }
 
 /// An access key with the gateway that it is used at.
@@ -47,11 +58,27 @@ impl Signer {
     pub fn presign(&self, path: &str, now: OffsetDateTime, ttl: Duration) -> String {
         let endpoint = self.endpoint.trim_end_matches('/');
         // Clients leave a default port out of the `Host` header.
-        let default_port = if endpoint.starts_with("https:") { ":443" } else { ":80" };
+        let default_port = if endpoint.starts_with("https:") {
+            ":443"
+        } else {
+            ":80"
+        };
         let endpoint = endpoint.strip_suffix(default_port).unwrap_or(endpoint);
-        let host = endpoint.split_once("://").map_or(endpoint, |(_, host)| host);
-        let day = format!("{:04}{:02}{:02}", now.year(), u8::from(now.month()), now.day());
-        let date = format!("{day}T{:02}{:02}{:02}Z", now.hour(), now.minute(), now.second());
+        let host = endpoint
+            .split_once("://")
+            .map_or(endpoint, |(_, host)| host);
+        let day = format!(
+            "{:04}{:02}{:02}",
+            now.year(),
+            u8::from(now.month()),
+            now.day()
+        );
+        let date = format!(
+            "{day}T{:02}{:02}{:02}Z",
+            now.hour(),
+            now.minute(),
+            now.second()
+        );
         let scope = format!("{day}/{}/s3/aws4_request", self.region);
         let (credential, expires) = (format!("{}/{scope}", self.key), ttl.as_secs().to_string());
         let query = [
@@ -62,7 +89,10 @@ impl Signer {
             ("X-Amz-SignedHeaders", "host"),
         ];
         let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value));
-        let (path, query) = (encode_path(path), query.iter().map(pair).collect::<Vec<_>>().join("&"));
+        let (path, query) = (
+            encode_path(path),
+            query.iter().map(pair).collect::<Vec<_>>().join("&"),
+        );
         let request = format!("GET\n/{path}\n{query}\nhost:{host}\n\nhost\nUNSIGNED-PAYLOAD");
         let hash = to_hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
         let message = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}");

@@ -5,7 +5,8 @@ use s3s::dto::{Tag, Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
 use wmall_proto::PoolName;
 use wmall_proto::versions::{
-    Expiry, LockMode, MAX_TAGS, ObjectLock, Properties, Retention, Tags, VersionId, VersionInfo, check_tags,
+    Expiry, LockMode, MAX_TAGS, ObjectLock, Properties, Retention, Tags, VersionId, VersionInfo,
+    check_tags,
 };
 
 use crate::attributes::{set, time};
@@ -25,11 +26,17 @@ pub(crate) fn millis(at: Timestamp) -> u64 {
 }
 
 pub(crate) fn mode_name(mode: LockMode) -> &'static str {
-    if mode == LockMode::Governance { "GOVERNANCE" } else { "COMPLIANCE" }
+    if mode == LockMode::Governance {
+        "GOVERNANCE"
+    } else {
+        "COMPLIANCE"
+    }
 }
 
 pub(crate) fn parse_mode(name: &str) -> Option<LockMode> {
-    [LockMode::Governance, LockMode::Compliance].into_iter().find(|mode| mode_name(*mode) == name)
+    [LockMode::Governance, LockMode::Compliance]
+        .into_iter()
+        .find(|mode| mode_name(*mode) == name)
 }
 
 pub(crate) fn parse_hold(status: &str) -> Option<bool> {
@@ -38,21 +45,25 @@ pub(crate) fn parse_hold(status: &str) -> Option<bool> {
 
 /// Returns the storage class of a pool other than the bucket's own: `STANDARD_IA` for `standard-ia`.
 pub(crate) fn storage_class(pool: Option<&PoolName>) -> String {
-    pool.map_or("STANDARD".into(), |pool| pool.as_str().to_uppercase().replace('-', "_"))
+    pool.map_or("STANDARD".into(), |pool| {
+        pool.as_str().to_uppercase().replace('-', "_")
+    })
 }
 
 pub(crate) fn pool_of(class: &str) -> S3Result<PoolName> {
-    class
-        .to_lowercase()
-        .replace('_', "-")
-        .parse()
-        .map_err(|_| s3_error!(InvalidStorageClass, "the storage class {class:?} names no pool"))
+    class.to_lowercase().replace('_', "-").parse().map_err(|_| {
+        s3_error!(
+            InvalidStorageClass,
+            "the storage class {class:?} names no pool"
+        )
+    })
 }
 
 pub(crate) fn tags(list: Vec<Tag>, limit: usize) -> S3Result<Tags> {
     let count = list.len();
     let tags = Tags::from_iter(
-        list.into_iter().map(|tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default())),
+        list.into_iter()
+            .map(|tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default())),
     );
     if tags.len() < count {
         return Err(s3_error!(InvalidTag, "two tags have the same key"));
@@ -62,7 +73,12 @@ pub(crate) fn tags(list: Vec<Tag>, limit: usize) -> S3Result<Tags> {
 }
 
 pub(crate) fn tag_list(tags: impl IntoIterator<Item = (String, String)>) -> Vec<Tag> {
-    tags.into_iter().map(|(key, value)| Tag { key: Some(key), value: Some(value) }).collect()
+    tags.into_iter()
+        .map(|(key, value)| Tag {
+            key: Some(key),
+            value: Some(value),
+        })
+        .collect()
 }
 
 pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
@@ -73,34 +89,51 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
         )
     };
     let get = |name| {
-        headers.get(name).filter(|value| !value.is_empty()).map(|_| header(headers, name).unwrap_or_default())
+        headers
+            .get(name)
+            .filter(|value| !value.is_empty())
+            .map(|_| header(headers, name).unwrap_or_default())
     };
     let retention = match (
         get(MODE).map(parse_mode),
         get(UNTIL).map(|date| Timestamp::parse(TimestampFormat::DateTime, date)),
     ) {
         (None, None) => None,
-        (Some(Some(mode)), Some(Ok(until))) => Some(Retention { mode, until_ms: millis(until) }),
+        (Some(Some(mode)), Some(Ok(until))) => Some(Retention {
+            mode,
+            until_ms: millis(until),
+        }),
         _ => return Err(invalid()),
     };
-    let legal_hold = get(HOLD).map_or(Some(false), parse_hold).ok_or_else(invalid)?;
-    let tagging =
-        headers.get(TAGGING).map(|value| String::from_utf8_lossy(value.as_bytes())).unwrap_or_default();
+    let legal_hold = get(HOLD)
+        .map_or(Some(false), parse_hold)
+        .ok_or_else(invalid)?;
+    let tagging = headers
+        .get(TAGGING)
+        .map(|value| String::from_utf8_lossy(value.as_bytes()))
+        .unwrap_or_default();
     Ok(Properties {
         tags: tags(tag_list(Query::parse(&tagging).0), MAX_TAGS)?,
-        lock: ObjectLock { retention, legal_hold },
+        lock: ObjectLock {
+            retention,
+            legal_hold,
+        },
         parts: Vec::new(),
     })
 }
 
 pub(crate) fn add_version(headers: &mut HeaderMap, id: Option<VersionId>, expiry: Option<&Expiry>) {
-    id.into_iter().for_each(|id| set(headers, "x-amz-version-id", id.to_string()));
+    id.into_iter()
+        .for_each(|id| set(headers, "x-amz-version-id", id.to_string()));
     if let Some(Expiry { at_ms, rule }) = expiry {
         let date = httpdate::fmt_http_date(time(at_ms.next_multiple_of(1000)));
         set(
             headers,
             "x-amz-expiration",
-            format!("expiry-date=\"{date}\", rule-id=\"{}\"", crate::presign::encode_path(rule)),
+            format!(
+                "expiry-date=\"{date}\", rule-id=\"{}\"",
+                crate::presign::encode_path(rule)
+            ),
         );
     }
 }
@@ -113,11 +146,16 @@ pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
         set(headers, "x-amz-tagging-count", tags.len().to_string());
     }
     if info.moved_to.is_some() {
-        set(headers, "x-amz-storage-class", storage_class(info.moved_to.as_ref()));
+        set(
+            headers,
+            "x-amz-storage-class",
+            storage_class(info.moved_to.as_ref()),
+        );
     }
     if let Some(retention) = lock.retention {
         let mut date = Vec::new();
-        let _ = Timestamp::from(time(retention.until_ms)).format(TimestampFormat::DateTime, &mut date);
+        let _ =
+            Timestamp::from(time(retention.until_ms)).format(TimestampFormat::DateTime, &mut date);
         set(headers, MODE, mode_name(retention.mode));
         set(headers, UNTIL, date);
     }

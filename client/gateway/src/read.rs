@@ -21,9 +21,16 @@ use crate::{content, digests, index, parts, properties};
 
 /// Returns whether a request for an object is about something other than its content.
 pub(crate) fn is_about_metadata(query: &Query) -> bool {
-    ["acl", "attributes", "legal-hold", "retention", "tagging", "torrent"]
-        .iter()
-        .any(|name| query.get(name).is_some())
+    [
+        "acl",
+        "attributes",
+        "legal-hold",
+        "retention",
+        "tagging",
+        "torrent",
+    ]
+    .iter()
+    .any(|name| query.get(name).is_some())
 }
 
 /// Marks a request that this module serves.
@@ -38,8 +45,14 @@ pub(crate) struct Read {
 impl Read {
     pub(crate) fn of(bucket: String, key: String, query: Query, is_signed: bool) -> Option<Self> {
         let is_index = !is_signed && query.0.is_empty() && (key.is_empty() || key.ends_with('/'));
-        let is_object = !key.is_empty() && !is_about_metadata(&query) && query.get("uploadId").is_none();
-        (is_index || is_object).then_some(Self { bucket, key, query, is_index })
+        let is_object =
+            !key.is_empty() && !is_about_metadata(&query) && query.get("uploadId").is_none();
+        (is_index || is_object).then_some(Self {
+            bucket,
+            key,
+            query,
+            is_index,
+        })
     }
 }
 
@@ -58,13 +71,23 @@ impl S3Route for Reads {
         if call.session.get().is_none() {
             return Ok(());
         }
-        call.check_understood("GetObject", &request.uri, &request.headers).await
+        call.check_understood("GetObject", &request.uri, &request.headers)
+            .await
     }
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        let S3Request { mut extensions, headers, method, .. } = request;
-        let (call, read) =
-            (Call::of(&extensions)?, extensions.remove::<Read>().ok_or_else(|| s3_error!(InternalError))?);
+        let S3Request {
+            mut extensions,
+            headers,
+            method,
+            ..
+        } = request;
+        let (call, read) = (
+            Call::of(&extensions)?,
+            extensions
+                .remove::<Read>()
+                .ok_or_else(|| s3_error!(InternalError))?,
+        );
         if read.is_index {
             return Box::pin(index::index(call, bucket_name(&read.bucket)?, read.key)).await;
         }
@@ -73,7 +96,11 @@ impl S3Route for Reads {
             (None, None) => download(&call, &read.query, (&method, &headers), &object).await?,
             (_, chunk) => evidence(&call, &object, chunk).await?,
         };
-        set(&mut response.headers, "x-wmall-cid", object.record.file.to_string());
+        set(
+            &mut response.headers,
+            "x-wmall-cid",
+            object.record.file.to_string(),
+        );
         Ok(response)
     }
 }
@@ -88,12 +115,22 @@ async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
             .await;
     }
     if call.session.get().is_none() {
-        return Err(s3_error!(AccessDenied, "reading by CID needs an access key"));
+        return Err(s3_error!(
+            AccessDenied,
+            "reading by CID needs an access key"
+        ));
     }
-    let file = read.key.parse().map_err(|error| s3_error!(InvalidArgument, "{error}"))?;
+    let file = read
+        .key
+        .parse()
+        .map_err(|error| s3_error!(InvalidArgument, "{error}"))?;
     let (manifest, pool) = call.client().manifest(&Source::File(file)).await.s3()?;
     Ok(Object {
-        record: ObjectRecord { file, size: manifest.size(), modified_ms: 0 },
+        record: ObjectRecord {
+            file,
+            size: manifest.size(),
+            modified_ms: 0,
+        },
         attributes: None,
         manifest: Arc::new(manifest),
         pool,
@@ -110,12 +147,22 @@ async fn evidence(
 ) -> S3Result<S3Response<Body>> {
     let count = manifest.chunks().len();
     call.reserve((256 * count as u64).min(64 << 20)).await?;
-    let json = match chunk.map(|number| number.parse().ok().and_then(|number| manifest.prove(number))) {
+    let json = match chunk.map(|number| {
+        number
+            .parse()
+            .ok()
+            .and_then(|number| manifest.prove(number))
+    }) {
         None => {
             serde_json::json!({ "cid": manifest.id(), "size": manifest.size(), "chunk_size": manifest.chunk_size(), "chunks": manifest.chunks() })
         }
         Some(Some(proof)) => serde_json::json!(proof),
-        Some(None) => return Err(s3_error!(InvalidArgument, "`proof` must be a chunk number below {count}")),
+        Some(None) => {
+            return Err(s3_error!(
+                InvalidArgument,
+                "`proof` must be a chunk number below {count}"
+            ));
+        }
     };
     let mut response = S3Response::new(Body::from(json.to_string()));
     set(&mut response.headers, "content-type", "application/json");
@@ -123,16 +170,29 @@ async fn evidence(
 }
 
 /// Returns the stored headers, with the overrides of a signed request.
-fn content_headers(call: &Call, query: &Query, object: &Object, with_checksum: bool) -> S3Result<HeaderMap> {
+fn content_headers(
+    call: &Call,
+    query: &Query,
+    object: &Object,
+    with_checksum: bool,
+) -> S3Result<HeaderMap> {
     let mut headers = HeaderMap::new();
-    let stored = object.attributes.iter().flat_map(|attributes| &attributes.headers);
+    let stored = object
+        .attributes
+        .iter()
+        .flat_map(|attributes| &attributes.headers);
     stored
         .filter(|(name, _)| with_checksum || !name.starts_with(digests::PREFIX))
         .for_each(|(name, value)| set(&mut headers, name, value));
     for name in CONTENT_HEADERS {
-        let Some(value) = query.get(&format!("response-{name}")) else { continue };
+        let Some(value) = query.get(&format!("response-{name}")) else {
+            continue;
+        };
         if call.session.get().is_none() {
-            return Err(s3_error!(InvalidRequest, "only a signed request can override response headers"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "only a signed request can override response headers"
+            ));
         }
         headers.remove(name);
         set(&mut headers, name, value);
@@ -144,16 +204,27 @@ fn content_headers(call: &Call, query: &Query, object: &Object, with_checksum: b
 }
 
 /// Returns the range of a part, and makes the headers describe it. An object without a layout is its own part 1.
-fn select_part(object: &Object, number: &str, headers: &mut HeaderMap) -> S3Result<std::ops::Range<u64>> {
+fn select_part(
+    object: &Object,
+    number: &str,
+    headers: &mut HeaderMap,
+) -> S3Result<std::ops::Range<u64>> {
     let parts = parts::decode(&object.info.properties.parts, object.record.size);
     let at = number
         .parse::<usize>()
         .ok()
         .and_then(|number| number.checked_sub(1))
         .filter(|at| *at < parts.len().max(1));
-    let at =
-        at.ok_or_else(|| s3_error!(InvalidPart, "the object has the parts 1 to {}", parts.len().max(1)))?;
-    let Some(part) = parts.get(at) else { return Ok(0..object.record.size) };
+    let at = at.ok_or_else(|| {
+        s3_error!(
+            InvalidPart,
+            "the object has the parts 1 to {}",
+            parts.len().max(1)
+        )
+    })?;
+    let Some(part) = parts.get(at) else {
+        return Ok(0..object.record.size);
+    };
     set(headers, "x-amz-mp-parts-count", parts.len().to_string());
     for name in digests::ALGORITHMS.map(|algorithm| format!("{}{algorithm}", digests::PREFIX)) {
         if let (Some(_), Some(checksum)) = (headers.remove(&name), &part.checksum) {
@@ -170,32 +241,54 @@ async fn download(
     object: &Object,
 ) -> S3Result<S3Response<Body>> {
     let etag = etag_of(object.attributes.as_ref(), object.record.file);
-    let ObjectRecord { size, modified_ms, .. } = object.record;
-    let validators = Validators { etag: &etag, modified_ms };
+    let ObjectRecord {
+        size, modified_ms, ..
+    } = object.record;
+    let validators = Validators {
+        etag: &etag,
+        modified_ms,
+    };
     let outcome = validators.evaluate(asked, "");
     let mut range = validators.range(asked, size);
     // A client would compare the checksum with the partial or empty body.
     let with_checksum = outcome == Outcome::Proceed
         && range.is_none()
         && header(asked, "x-amz-checksum-mode") == Some("ENABLED");
-    let mut response =
-        S3Response::with_headers(Body::empty(), content_headers(call, query, object, with_checksum)?);
+    let mut response = S3Response::with_headers(
+        Body::empty(),
+        content_headers(call, query, object, with_checksum)?,
+    );
     let headers = &mut response.headers;
     match query.get("partNumber") {
         Some(_) if range.is_some() => {
-            return Err(s3_error!(InvalidRequest, "a request cannot have both a range and a part number"));
+            return Err(s3_error!(
+                InvalidRequest,
+                "a request cannot have both a range and a part number"
+            ));
         }
         Some(number) => range = Some(select_part(object, number, headers)?).filter(|_| size > 0),
         None => {}
     }
     properties::add_info(headers, &object.info);
     set(headers, "etag", format!("\"{etag}\""));
-    set(headers, "last-modified", httpdate::fmt_http_date(time(modified_ms)));
+    set(
+        headers,
+        "last-modified",
+        httpdate::fmt_http_date(time(modified_ms)),
+    );
     set(headers, "accept-ranges", "bytes");
     match (outcome, &range) {
-        (Outcome::Failed, _) => return Err(s3_error!(PreconditionFailed, "the object's ETag is \"{etag}\"")),
+        (Outcome::Failed, _) => {
+            return Err(s3_error!(
+                PreconditionFailed,
+                "the object's ETag is \"{etag}\""
+            ));
+        }
         (Outcome::NotModified, _) => {
-            return Ok(S3Response { status: Some(StatusCode::NOT_MODIFIED), ..response });
+            return Ok(S3Response {
+                status: Some(StatusCode::NOT_MODIFIED),
+                ..response
+            });
         }
         (Outcome::Proceed, Some(range)) if range.is_empty() => {
             return Err(with_headers(
@@ -204,13 +297,21 @@ async fn download(
             ));
         }
         (Outcome::Proceed, Some(range)) => {
-            set(headers, "content-range", format!("bytes {}-{}/{size}", range.start, range.end - 1));
+            set(
+                headers,
+                "content-range",
+                format!("bytes {}-{}/{size}", range.start, range.end - 1),
+            );
             response.status = Some(StatusCode::PARTIAL_CONTENT);
         }
         (Outcome::Proceed, None) => {}
     }
     let range = range.unwrap_or(0..size);
-    set(&mut response.headers, "content-length", (range.end - range.start).to_string());
+    set(
+        &mut response.headers,
+        "content-length",
+        (range.end - range.start).to_string(),
+    );
     if method == Method::GET {
         let mut parts = call.stream(object.source(), range, Budget::Shared)?;
         // Read the first part before responding, so that unreadable data gets a status code.

@@ -53,26 +53,44 @@ struct XmlChecks {
 impl XmlChecks {
     fn new(headers: &HeaderMap, content: &Content) -> S3Result<Self> {
         let md5_only = || {
-            headers.get("content-md5").map(|md5| (http::HeaderName::from_static("content-md5"), md5.clone()))
+            headers
+                .get("content-md5")
+                .map(|md5| (http::HeaderName::from_static("content-md5"), md5.clone()))
         };
         let digests = match content {
             Content::Completion => Digests::new(&md5_only().into_iter().collect(), None)?,
             _ => Digests::new(headers, None)?,
         };
         let expected_sha256 = header(headers, "x-amz-content-sha256").and_then(parse_hex);
-        let only = if let Content::Only(names) = content { Some((*names, Vec::new())) } else { None };
-        Ok(Self { only, digests, sha256: digest::Context::new(&digest::SHA256), expected_sha256 })
+        let only = if let Content::Only(names) = content {
+            Some((*names, Vec::new()))
+        } else {
+            None
+        };
+        Ok(Self {
+            only,
+            digests,
+            sha256: digest::Context::new(&digest::SHA256),
+            expected_sha256,
+        })
     }
 
     fn finish(self) -> S3Result {
-        if self.expected_sha256.is_some_and(|expected| expected != self.sha256.finish().as_ref()) {
+        if self
+            .expected_sha256
+            .is_some_and(|expected| expected != self.sha256.finish().as_ref())
+        {
             return Err(sha256_mismatch());
         }
         if let Some((allowed, text)) = &self.only {
             let text = String::from_utf8_lossy(text);
-            let mut names =
-                text.split('<').skip(1).filter_map(|tag| tag.split(|c: char| !c.is_alphanumeric()).next());
-            if let Some(name) = names.find(|name| !name.is_empty() && !crate::accepted::has(allowed, name)) {
+            let mut names = text
+                .split('<')
+                .skip(1)
+                .filter_map(|tag| tag.split(|c: char| !c.is_alphanumeric()).next());
+            if let Some(name) =
+                names.find(|name| !name.is_empty() && !crate::accepted::has(allowed, name))
+            {
                 let message = format!("the element {name:.64} is not supported in this request");
                 return Err(crate::error::custom(
                     "UnsupportedArgument",
@@ -110,17 +128,26 @@ impl Reader {
     }
 
     async fn receive(&mut self) -> S3Result {
-        let Some(body) = &mut self.body else { return Ok(()) };
+        let Some(body) = &mut self.body else {
+            return Ok(());
+        };
         self.is_sending = true;
         let started = Instant::now();
         let next = tokio::time::timeout(PACE_TIME.saturating_sub(self.pace.1), body.next()).await;
-        let next = next.map_err(|_| s3_error!(RequestTimeout, "the body arrives too slowly"))?.transpose();
-        let next = next.map_err(|_| s3_error!(IncompleteBody, "the body is truncated or malformed"))?;
+        let next = next
+            .map_err(|_| s3_error!(RequestTimeout, "the body arrives too slowly"))?
+            .transpose();
+        let next =
+            next.map_err(|_| s3_error!(IncompleteBody, "the body is truncated or malformed"))?;
         if next.is_none() || body.remaining_length().exact() == Some(0) {
             self.body = None;
         }
         let bytes = next.unwrap_or_default();
-        self.call.gateway.observer.received.fetch_add(bytes.len() as u64, Relaxed);
+        self.call
+            .gateway
+            .observer
+            .received
+            .fetch_add(bytes.len() as u64, Relaxed);
         let received = self.pace.0 + bytes.len();
         self.pace = if received >= PACE_BYTES {
             (0, Duration::ZERO)
@@ -130,14 +157,23 @@ impl Reader {
         if let Some(xml) = &mut self.xml {
             xml.digests.update(&bytes);
             xml.sha256.update(&bytes);
-            xml.only.iter_mut().for_each(|(_, text)| text.extend_from_slice(&bytes));
+            xml.only
+                .iter_mut()
+                .for_each(|(_, text)| text.extend_from_slice(&bytes));
         }
-        self.xml.take_if(|_| self.body.is_none()).map(XmlChecks::finish).transpose()?;
+        self.xml
+            .take_if(|_| self.body.is_none())
+            .map(XmlChecks::finish)
+            .transpose()?;
         match &mut self.framing {
             Some(framing) => framing.feed(bytes, &mut self.ready)?,
             None => self.ready.extend((!bytes.is_empty()).then_some(bytes)),
         }
-        let needed = self.framing.as_ref().map_or(0, Framing::buffer_bytes).next_multiple_of(64 << 10);
+        let needed = self
+            .framing
+            .as_ref()
+            .map_or(0, Framing::buffer_bytes)
+            .next_multiple_of(64 << 10);
         if needed > self.reserved {
             self.call.reserve(needed - self.reserved).await?;
             self.reserved = needed;
@@ -178,12 +214,18 @@ pub(crate) fn bounded(
         pace: (0, Duration::ZERO),
         is_sending: !headers.contains_key("expect"),
     };
-    reader.xml = is_xml.then(|| XmlChecks::new(headers, content)).transpose()?;
+    reader.xml = is_xml
+        .then(|| XmlChecks::new(headers, content))
+        .transpose()?;
     let parts = stream::try_unfold(reader, |mut reader| async move {
         match reader.next().await {
             Ok(bytes) => Ok(bytes.map(|bytes| (bytes, reader))),
             Err(error) => {
-                *reader.call.body_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+                *reader
+                    .call
+                    .body_error
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner) = Some(error);
                 Err(std::io::Error::other("the body was rejected"))
             }
         }

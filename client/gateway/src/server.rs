@@ -54,11 +54,17 @@ pub(crate) async fn serve(
             shutdown: shutdown.clone(),
         };
         open.push_back(Arc::downgrade(&connection.activity));
-        let (evicted, acceptor) =
-            (connection.activity.evicted.clone(), tls.as_mut().map(|tls| tls.acceptor().clone()));
+        let (evicted, acceptor) = (
+            connection.activity.evicted.clone(),
+            tls.as_mut().map(|tls| tls.acceptor().clone()),
+        );
         tasks.spawn(evicted.run_until_cancelled_owned(async move {
-            let Some(acceptor) = acceptor else { return connection.serve(stream).await };
-            if let Ok(Ok(stream)) = tokio::time::timeout(IDLE_TIMEOUT, acceptor.accept(stream)).await {
+            let Some(acceptor) = acceptor else {
+                return connection.serve(stream).await;
+            };
+            if let Ok(Ok(stream)) =
+                tokio::time::timeout(IDLE_TIMEOUT, acceptor.accept(stream)).await
+            {
                 connection.serve(stream).await;
             }
         }));
@@ -74,10 +80,13 @@ fn make_room(open: &mut VecDeque<Weak<Activity>>, limit: usize) -> bool {
         open.retain(|activity| activity.strong_count() > 0);
     }
     if open.len() >= limit {
-        let idle = open
-            .iter()
-            .position(|activity| activity.upgrade().is_none_or(|activity| !activity.busy.load(Relaxed)));
-        idle.and_then(|at| open.remove(at)?.upgrade()).inspect(|activity| activity.evicted.cancel());
+        let idle = open.iter().position(|activity| {
+            activity
+                .upgrade()
+                .is_none_or(|activity| !activity.busy.load(Relaxed))
+        });
+        idle.and_then(|at| open.remove(at)?.upgrade())
+            .inspect(|activity| activity.evicted.cancel());
     }
     open.len() < limit
 }
@@ -91,9 +100,15 @@ struct Connection {
 
 impl Connection {
     async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
-        let Self { front, activity, from, shutdown } = self;
+        let Self {
+            front,
+            activity,
+            from,
+            shutdown,
+        } = self;
 
-        let service = service_fn(move |request| front.clone().respond(request, from, activity.clone()));
+        let service =
+            service_fn(move |request| front.clone().respond(request, from, activity.clone()));
         let mut builder = http1::Builder::new();
         builder
             .timer(TokioTimer::new())

@@ -70,15 +70,23 @@ impl Sessions {
 
     pub(crate) async fn get(&self, key: &str) -> S3Result<Arc<Session>> {
         let id = KeyId::of_name(key);
-        let entry = self.keys.get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
-        let Some(session) = entry.younger_than(KEY_TTL) else { return self.look_up(id, entry).await };
+        let entry = self
+            .keys
+            .get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
+        let Some(session) = entry.younger_than(KEY_TTL) else {
+            return self.look_up(id, entry).await;
+        };
         if entry.younger_than(KEY_TTL / 2).is_none() && entry.looking_up.try_lock().is_ok() {
             tokio::spawn(self.look_up(id, entry));
         }
         Ok(session)
     }
 
-    fn look_up(&self, id: KeyId, entry: Arc<Entry>) -> impl Future<Output = S3Result<Arc<Session>>> + use<> {
+    fn look_up(
+        &self,
+        id: KeyId,
+        entry: Arc<Entry>,
+    ) -> impl Future<Output = S3Result<Arc<Session>>> + use<> {
         let store = self.store.clone();
         let lookups = self.lookups.clone();
         let outdated = entry.last().as_ref().map(|(started, _)| *started);
@@ -90,19 +98,40 @@ impl Sessions {
             }
             let _permit = lookups.acquire().await;
             let started = Instant::now();
-            let (grant, secret) = store.look_up_secret(id).await.map_err(|error| match error.code() {
-                ErrorCode::NotFound => invalid_key(),
-                ErrorCode::Denied => gateway_rejected(),
-                _ => from_cluster(&error),
-            })?;
+            let (grant, secret) =
+                store
+                    .look_up_secret(id)
+                    .await
+                    .map_err(|error| match error.code() {
+                        ErrorCode::NotFound => invalid_key(),
+                        ErrorCode::Denied => gateway_rejected(),
+                        _ => from_cluster(&error),
+                    })?;
             let mut last = entry.last();
-            let client =
-                last.take().map_or_else(|| store.acting_for(Some(id)), |(_, old)| old.client.clone());
-            Ok(last.insert((started, Arc::new(Session { id, grant, secret, client }))).1.clone())
+            let client = last
+                .take()
+                .map_or_else(|| store.acting_for(Some(id)), |(_, old)| old.client.clone());
+            Ok(last
+                .insert((
+                    started,
+                    Arc::new(Session {
+                        id,
+                        grant,
+                        secret,
+                        client,
+                    }),
+                ))
+                .1
+                .clone())
         });
         async {
             let found = tokio::time::timeout(LOOKUP_TIMEOUT, looking_up).await;
-            found.map_err(|_| s3_error!(SlowDown, "the access key cannot be checked now; try again later"))?
+            found.map_err(|_| {
+                s3_error!(
+                    SlowDown,
+                    "the access key cannot be checked now; try again later"
+                )
+            })?
         }
     }
 }

@@ -29,7 +29,9 @@ const HARMLESS: &str = "AWSAccessKeyId Expires Signature content-md5 content-typ
 
 pub(crate) fn is_valid(secret: &str, message: &[u8], signature: &str) -> bool {
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
-    BASE64.decode(signature.as_bytes()).is_ok_and(|tag| hmac::verify(&key, message, &tag).is_ok())
+    BASE64
+        .decode(signature.as_bytes())
+        .is_ok_and(|tag| hmac::verify(&key, message, &tag).is_ok())
 }
 
 struct Claim<'a> {
@@ -41,37 +43,53 @@ struct Claim<'a> {
 
 fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
     let now = SystemTime::now();
-    let in_header =
-        header(&head.headers, "authorization").map(|value| value.strip_prefix("AWS ")?.rsplit_once(':'));
+    let in_header = header(&head.headers, "authorization")
+        .map(|value| value.strip_prefix("AWS ")?.rsplit_once(':'));
     match (in_header, CREDENTIALS.map(|name| query.get(name))) {
         (None, [Some(key), Some(time), Some(signature)]) => {
-            let expires =
-                time.parse().ok().and_then(|seconds| UNIX_EPOCH.checked_add(Duration::from_secs(seconds)));
+            let expires = time
+                .parse()
+                .ok()
+                .and_then(|seconds| UNIX_EPOCH.checked_add(Duration::from_secs(seconds)));
             if !expires.is_some_and(|at| now < at && at <= now + MAX_PRESIGNED + MAX_SKEW) {
                 return Err(s3_error!(
                     AccessDenied,
                     "the URL has expired, or is valid for more than seven days"
                 ));
             }
-            Ok(Claim { key, signature, time })
+            Ok(Claim {
+                key,
+                signature,
+                time,
+            })
         }
         (Some(Some((key, signature))), [None, None, None]) => {
             let is_amz = head.headers.contains_key("x-amz-date");
-            let date = header(&head.headers, if is_amz { "x-amz-date" } else { "date" }).unwrap_or_default();
-            let sent = time::OffsetDateTime::parse(date, &time::format_description::well_known::Rfc2822)
-                .ok()
-                .filter(|at| at.unix_timestamp() >= 0);
+            let date = header(&head.headers, if is_amz { "x-amz-date" } else { "date" })
+                .unwrap_or_default();
             let sent =
-                sent.ok_or_else(|| s3_error!(AccessDenied, "the request has no valid Date or x-amz-date"))?;
+                time::OffsetDateTime::parse(date, &time::format_description::well_known::Rfc2822)
+                    .ok()
+                    .filter(|at| at.unix_timestamp() >= 0);
+            let sent = sent.ok_or_else(|| {
+                s3_error!(AccessDenied, "the request has no valid Date or x-amz-date")
+            })?;
             if (sent - now).unsigned_abs() > MAX_SKEW {
                 return Err(s3_error!(
                     RequestTimeTooSkewed,
                     "the request's date is more than 15 minutes off"
                 ));
             }
-            Ok(Claim { key, signature, time: if is_amz { "" } else { date } })
+            Ok(Claim {
+                key,
+                signature,
+                time: if is_amz { "" } else { date },
+            })
         }
-        _ => Err(s3_error!(InvalidArgument, "a request must have exactly one complete signature")),
+        _ => Err(s3_error!(
+            InvalidArgument,
+            "a request must have exactly one complete signature"
+        )),
     }
 }
 
@@ -79,11 +97,21 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
 fn signed_query(query: &Query) -> S3Result<String> {
     let mut signed = BTreeMap::new();
     for (name, value) in query.0.iter().filter(|(name, _)| !has(HARMLESS, name)) {
-        let pair = if value.is_empty() { name.clone() } else { format!("{name}={value}") };
+        let pair = if value.is_empty() {
+            name.clone()
+        } else {
+            format!("{name}={value}")
+        };
         // A value could otherwise swallow the parameter that follows it.
-        let hides_another =
-            pair.split('&').skip(1).any(|rest| has(SIGNED, rest.split('=').next().unwrap_or_default()));
-        if !has(SIGNED, name) || name.contains('=') || hides_another || signed.insert(name, pair).is_some() {
+        let hides_another = pair
+            .split('&')
+            .skip(1)
+            .any(|rest| has(SIGNED, rest.split('=').next().unwrap_or_default()));
+        if !has(SIGNED, name)
+            || name.contains('=')
+            || hides_another
+            || signed.insert(name, pair).is_some()
+        {
             return Err(s3_error!(
                 InvalidRequest,
                 "Signature V2 does not cover the parameter {name:?}; use Signature V4"
@@ -99,28 +127,60 @@ fn signed_query(query: &Query) -> S3Result<String> {
 
 /// Signs the caller in, and removes the signature from the request.
 pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Result {
-    let Claim { key, signature, time } = claim(head, query)?;
-    if header(&head.headers, "x-amz-content-sha256").is_some_and(|value| value != "UNSIGNED-PAYLOAD") {
-        return Err(s3_error!(InvalidRequest, "x-amz-content-sha256 needs Signature V4"));
+    let Claim {
+        key,
+        signature,
+        time,
+    } = claim(head, query)?;
+    if header(&head.headers, "x-amz-content-sha256")
+        .is_some_and(|value| value != "UNSIGNED-PAYLOAD")
+    {
+        return Err(s3_error!(
+            InvalidRequest,
+            "x-amz-content-sha256 needs Signature V4"
+        ));
     }
     let value = |name: &str| {
-        Vec::from_iter(head.headers.get_all(name).iter().map(|value| value.as_bytes().trim_ascii()))
-            .join(&b',')
+        Vec::from_iter(
+            head.headers
+                .get_all(name)
+                .iter()
+                .map(|value| value.as_bytes().trim_ascii()),
+        )
+        .join(&b',')
     };
-    let mut lines =
-        vec![head.method.as_str().into(), value("content-md5"), value("content-type"), time.into()];
+    let mut lines = vec![
+        head.method.as_str().into(),
+        value("content-md5"),
+        value("content-type"),
+        time.into(),
+    ];
     let names = BTreeSet::from_iter(
-        head.headers.keys().map(|name| name.as_str()).filter(|name| name.starts_with("x-amz-")),
+        head.headers
+            .keys()
+            .map(|name| name.as_str())
+            .filter(|name| name.starts_with("x-amz-")),
     );
-    lines.extend(names.into_iter().map(|name| [name.as_bytes(), b":", &value(name)].concat()));
+    lines.extend(
+        names
+            .into_iter()
+            .map(|name| [name.as_bytes(), b":", &value(name)].concat()),
+    );
     let bucket = header(&head.headers, "host").and_then(|host| call.gateway.hosts.bucket(host));
-    let path = bucket.map(|bucket| format!("/{bucket}")).unwrap_or_default() + head.uri.path();
+    let path = bucket
+        .map(|bucket| format!("/{bucket}"))
+        .unwrap_or_default()
+        + head.uri.path();
     let parameters = signed_query(query)?;
     let session = call.gateway.sessions.get(key).await?;
     let signs = |end: &str| {
         is_valid(
             &session.secret,
-            &[lines.join(&b'\n'), format!("\n{path}{end}{parameters}").into()].concat(),
+            &[
+                lines.join(&b'\n'),
+                format!("\n{path}{end}{parameters}").into(),
+            ]
+            .concat(),
             signature,
         )
     };
@@ -133,10 +193,15 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
     }
     let _ = call.session.set(session);
     head.headers.remove("authorization");
-    let rest = query.0.iter().filter(|(name, _)| !CREDENTIALS.contains(&name.as_str()));
-    let rest = Vec::from_iter(
-        rest.map(|(name, value)| [name, value].map(|text| crate::presign::encode_component(text)).join("=")),
-    );
+    let rest = query
+        .0
+        .iter()
+        .filter(|(name, _)| !CREDENTIALS.contains(&name.as_str()));
+    let rest = Vec::from_iter(rest.map(|(name, value)| {
+        [name, value]
+            .map(|text| crate::presign::encode_component(text))
+            .join("=")
+    }));
     let separator = if rest.is_empty() { "" } else { "?" };
     head.uri = format!("{}{separator}{}", head.uri.path(), rest.join("&"))
         .parse()
@@ -151,10 +216,17 @@ mod tests {
     #[test]
     fn a_parameter_that_selects_an_operation_is_signed_or_rejected() {
         let signed = |query| signed_query(&Query::parse(query)).ok();
-        assert_eq!(signed("uploadId=u&prefix=a&partNumber=1&acl").unwrap(), "?acl&partNumber=1&uploadId=u");
-        for query in
-            ["legal-hold", "retention", "manifest", "tagging&tagging", "response-expires=0%26versionId=1"]
-        {
+        assert_eq!(
+            signed("uploadId=u&prefix=a&partNumber=1&acl").unwrap(),
+            "?acl&partNumber=1&uploadId=u"
+        );
+        for query in [
+            "legal-hold",
+            "retention",
+            "manifest",
+            "tagging&tagging",
+            "response-expires=0%26versionId=1",
+        ] {
             assert_eq!(signed(query), None, "{query}");
         }
     }

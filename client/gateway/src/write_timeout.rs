@@ -18,7 +18,11 @@ pub(crate) struct WriteTimeout {
 
 impl WriteTimeout {
     pub(crate) fn new(stream: TcpStream, limit: Duration) -> Self {
-        Self { stream, limit, deadline: None }
+        Self {
+            stream,
+            limit,
+            deadline: None,
+        }
     }
 }
 
@@ -33,7 +37,11 @@ impl AsyncRead for WriteTimeout {
 }
 
 impl AsyncWrite for WriteTimeout {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 
@@ -42,14 +50,21 @@ impl AsyncWrite for WriteTimeout {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Self { stream, limit, deadline } = self.get_mut();
+        let Self {
+            stream,
+            limit,
+            deadline,
+        } = self.get_mut();
         let written = Pin::new(stream).poll_write_vectored(context, slices);
         if written.is_ready() {
             *deadline = None;
             return written;
         }
         let deadline = deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(*limit)));
-        deadline.as_mut().poll(context).map(|()| Err(io::ErrorKind::TimedOut.into()))
+        deadline
+            .as_mut()
+            .poll(context)
+            .map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -74,8 +89,17 @@ mod tests {
     #[tokio::test]
     async fn a_write_fails_when_the_peer_stops_reading() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
         let mut stream = WriteTimeout::new(stream, Duration::from_millis(50));
-        assert_eq!(stream.write_all(&vec![0; 64 << 20]).await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(
+            stream
+                .write_all(&vec![0; 64 << 20])
+                .await
+                .unwrap_err()
+                .kind(),
+            io::ErrorKind::TimedOut
+        );
     }
 }

@@ -6,17 +6,34 @@ use wmall_proto::health::{Finding, Severity};
 const MAX_LAG_MS: u64 = 60_000;
 
 /// The codes of the findings. All are warnings.
-pub const BACKLOG_CODES: [&str; 4] = ["SCHEDULE_LAGS", "ACTION_FAILED", "DISPUTES_UNDECIDED", "EVM_DEGRADED"];
+pub const BACKLOG_CODES: [&str; 4] = [
+    "SCHEDULE_LAGS",
+    "ACTION_FAILED",
+    "DISPUTES_UNDECIDED",
+    "EVM_DEGRADED",
+];
 
-pub(crate) fn findings(BacklogView { lag_ms, failed, late_disputes, evm, .. }: &BacklogView) -> Vec<Finding> {
+pub(crate) fn findings(
+    BacklogView {
+        lag_ms,
+        failed,
+        late_disputes,
+        evm,
+        ..
+    }: &BacklogView,
+) -> Vec<Finding> {
     let checks = [
         (
-            (*lag_ms > MAX_LAG_MS).then(|| format!("scheduled actions run {} s late", lag_ms / 1000)),
+            (*lag_ms > MAX_LAG_MS)
+                .then(|| format!("scheduled actions run {} s late", lag_ms / 1000)),
             "deadlines and scheduled transfers catch up by themselves; lower the load if the lag grows",
         ),
         (
             failed.last().map(|last| {
-                format!("{} scheduled action(s) failed within a day, the last in {last}", failed.len())
+                format!(
+                    "{} scheduled action(s) failed within a day, the last in {last}",
+                    failed.len()
+                )
             }),
             "`wmall chain block` lists the receipt; `wmall gov proposals` shows whether it was a proposal",
         ),
@@ -32,9 +49,19 @@ pub(crate) fn findings(BacklogView { lag_ms, failed, late_disputes, evm, .. }: &
         ),
     ];
     let finding = |(code, (what, advice)): (_, (Option<String>, _))| {
-        Some(Finding { code, severity: Severity::Warning, what: what?, advice, muted: false })
+        Some(Finding {
+            code,
+            severity: Severity::Warning,
+            what: what?,
+            advice,
+            muted: false,
+        })
     };
-    BACKLOG_CODES.into_iter().zip(checks).filter_map(finding).collect()
+    BACKLOG_CODES
+        .into_iter()
+        .zip(checks)
+        .filter_map(finding)
+        .collect()
 }
 
 #[cfg(test)]
@@ -50,6 +77,9 @@ mod tests {
         view.failed.push("block 7: insufficient balance".into());
         view.late_disputes = 1;
         view.evm.push("the bridge is halted".into());
-        assert_eq!(Vec::from_iter(findings(&view).iter().map(|found| found.code)), BACKLOG_CODES);
+        assert_eq!(
+            Vec::from_iter(findings(&view).iter().map(|found| found.code)),
+            BACKLOG_CODES
+        );
     }
 }

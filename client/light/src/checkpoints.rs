@@ -13,9 +13,15 @@ use crate::network::{Followed, Network};
 use crate::rpc::LightApiClient;
 
 /// Advances `light` past the end of `epoch`.
-fn follow_end(light: &mut LightClient, epoch: u64, end: &CertifiedCheckpoint) -> Result<(), ChainError> {
+fn follow_end(
+    light: &mut LightClient,
+    epoch: u64,
+    end: &CertifiedCheckpoint,
+) -> Result<(), ChainError> {
     if end.checkpoint.epoch.0 != epoch || !end.is_last_of_its_epoch() {
-        return Err(ChainError::NotProven(format!("the checkpoint is not the last one of epoch {epoch}")));
+        return Err(ChainError::NotProven(format!(
+            "the checkpoint is not the last one of epoch {epoch}"
+        )));
     }
     Ok(light.follow(end, &Zip215)?)
 }
@@ -25,13 +31,19 @@ impl Network {
     #[must_use]
     pub fn with_epoch_file(self, file: &Path) -> Self {
         let is_valid = |(newest, ends): &(u64, Vec<CertifiedCheckpoint>)| {
-            let Ok(mut light) = LightClient::new(&self.genesis) else { return false };
+            let Ok(mut light) = LightClient::new(&self.genesis) else {
+                return false;
+            };
             let mut numbered = (0..).zip(ends);
             *newest <= ends.len() as u64
                 && numbered.all(|(epoch, end)| follow_end(&mut light, epoch, end).is_ok())
         };
         let (newest, ends) = read(file).filter(is_valid).unwrap_or_default();
-        *self.epochs() = Epochs { ends, newest, file: Some(file.into()) };
+        *self.epochs() = Epochs {
+            ends,
+            newest,
+            file: Some(file.into()),
+        };
         self
     }
 
@@ -61,7 +73,11 @@ impl Network {
     }
 
     /// Verifies a checkpoint and rejects it if it is from an outdated epoch.
-    pub async fn verify(&self, client: &WsClient, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
+    pub async fn verify(
+        &self,
+        client: &WsClient,
+        certified: &CertifiedCheckpoint,
+    ) -> Result<(), ChainError> {
         let (light, _) = self.light_at(client, certified.checkpoint.epoch.0).await?;
         light.check(certified, &Zip215)?;
         self.accept(certified)

@@ -48,9 +48,19 @@ pub struct Dialer {
 
 impl Dialer {
     /// Creates a dialer, loading the CA certificates and token that `config` names.
-    pub(crate) fn new(config: &ChainConfig, chain: Hex, timeout: Duration) -> Result<Self, ChainError> {
+    pub(crate) fn new(
+        config: &ChainConfig,
+        chain: Hex,
+        timeout: Duration,
+    ) -> Result<Self, ChainError> {
         let tls = config.access.as_ref().map(load).transpose()?;
-        Ok(Self { timeout, tls, chain, genesis: config.genesis.clone(), pool: Pool::default() })
+        Ok(Self {
+            timeout,
+            tls,
+            chain,
+            genesis: config.genesis.clone(),
+            pool: Pool::default(),
+        })
     }
 
     /// Rejects the status of a validator whose chain id differs from that of the client's genesis.
@@ -74,7 +84,12 @@ impl Dialer {
                 return Ok(checked);
             }
         }
-        self.check(validator, Arc::new(self.dial(validator).await?), limit.max(QUICK_CALL_TIMEOUT)).await
+        self.check(
+            validator,
+            Arc::new(self.dial(validator).await?),
+            limit.max(QUICK_CALL_TIMEOUT),
+        )
+        .await
     }
 
     /// Like [`Self::dial_with_status`], but the status of a remote validator may be a second old.
@@ -83,7 +98,8 @@ impl Dialer {
         validator: &Address,
         limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
-        let is_recent = |pooled: &Pooled| pooled.checked.elapsed() < STATUS_LIFE && !validator.is_loopback();
+        let is_recent =
+            |pooled: &Pooled| pooled.checked.elapsed() < STATUS_LIFE && !validator.is_loopback();
         match self.pool.unused(validator).filter(is_recent) {
             Some(pooled) => Ok((pooled.connection, pooled.status)),
             None => Box::pin(self.dial_with_status(validator, limit)).await,
@@ -97,9 +113,17 @@ impl Dialer {
         limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
         let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
-        let status = tokio::time::timeout(limit, connection.status()).await.map_err(late)?.map_err(failed)?;
+        let status = tokio::time::timeout(limit, connection.status())
+            .await
+            .map_err(late)?
+            .map_err(failed)?;
         let status = self.same_chain(status)?;
-        let pooled = Pooled { validator: validator.clone(), connection, status, checked: Instant::now() };
+        let pooled = Pooled {
+            validator: validator.clone(),
+            connection,
+            status,
+            checked: Instant::now(),
+        };
         self.pool.add(pooled.clone());
         Ok((pooled.connection, pooled.status))
     }
@@ -107,12 +131,14 @@ impl Dialer {
     /// Takes a connection out of the pool, for a caller that keeps it.
     pub fn detach(&self, connection: Connection) -> Result<WsClient, ChainError> {
         self.pool.remove(&connection);
-        Arc::into_inner(connection).ok_or_else(|| ChainError::Unreachable("the connection is in use".into()))
+        Arc::into_inner(connection)
+            .ok_or_else(|| ChainError::Unreachable("the connection is in use".into()))
     }
 
     /// Connects to a validator.
     pub async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
-        self.dial_counting(validator, self.timeout + DIAL, Arc::default()).await
+        self.dial_counting(validator, self.timeout + DIAL, Arc::default())
+            .await
     }
 
     /// Opens a connection whose calls time out after `timeout`, and which adds the bytes it reads to `received`.
@@ -125,17 +151,26 @@ impl Dialer {
         let count = move |bytes: &[u8]| _ = received.fetch_add(bytes.len(), Ordering::Relaxed);
         let unreachable =
             |why: &dyn std::fmt::Display| ChainError::Unreachable(format!("{validator}: {why}"));
-        let builder = WsClientBuilder::default().connection_timeout(DIAL).request_timeout(timeout);
+        let builder = WsClientBuilder::default()
+            .connection_timeout(DIAL)
+            .request_timeout(timeout);
         let builder = builder.max_response_size(MAX_RESPONSE_BYTES);
         let url = format!("ws://{validator}");
         let late = |_| unreachable(&"timed out");
-        let stream = tokio::time::timeout(DIAL, connect(validator)).await.map_err(late)?;
+        let stream = tokio::time::timeout(DIAL, connect(validator))
+            .await
+            .map_err(late)?;
         let stream = stream.map_err(|e| unreachable(&e))?;
         let connected = match &self.tls {
-            None => builder.build_with_stream(url, InspectReader::new(stream, count)).await,
+            None => {
+                builder
+                    .build_with_stream(url, InspectReader::new(stream, count))
+                    .await
+            }
             Some((tls, headers)) => {
-                let secured =
-                    tokio::time::timeout(DIAL, secure(tls, validator, stream)).await.map_err(late)?;
+                let secured = tokio::time::timeout(DIAL, secure(tls, validator, stream))
+                    .await
+                    .map_err(late)?;
                 let stream = secured.map_err(|e| unreachable(&e))?;
                 builder
                     .set_headers(headers.clone())
@@ -145,7 +180,10 @@ impl Dialer {
         };
         connected.map_err(|error| match &error {
             CallError::Transport(why)
-                if matches!(why.downcast_ref(), Some(WsHandshakeError::Rejected { status_code: 401 })) =>
+                if matches!(
+                    why.downcast_ref(),
+                    Some(WsHandshakeError::Rejected { status_code: 401 })
+                ) =>
             {
                 ChainError::Denied(validator.clone())
             }
@@ -165,10 +203,16 @@ fn host(validator: &Address) -> String {
 /// does not block the rest.
 async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
     let mut last = std::io::ErrorKind::NotFound.into();
-    let mut addresses = tokio::net::lookup_host((host(validator), validator.port())).await?.peekable();
+    let mut addresses = tokio::net::lookup_host((host(validator), validator.port()))
+        .await?
+        .peekable();
     while let Some(address) = addresses.next() {
         // TCP repeats a lost SYN only after a second.
-        let limit = if addresses.peek().is_some() { PER_ADDRESS_TIMEOUT } else { DIAL };
+        let limit = if addresses.peek().is_some() {
+            PER_ADDRESS_TIMEOUT
+        } else {
+            DIAL
+        };
         match tokio::time::timeout(limit, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
             Ok(Err(error)) => last = error,
@@ -196,14 +240,21 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     let mut roots = rustls::RootCertStore::empty();
     let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
     for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        let certificate = certificate.map_err(|_| at(authorities, &"not a valid PEM certificate"))?;
+        let certificate =
+            certificate.map_err(|_| at(authorities, &"not a valid PEM certificate"))?;
         roots.add(certificate).map_err(|e| at(authorities, &e))?;
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let client = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let client = client.map_err(|e| at(authorities, &e))?.with_root_certificates(roots).with_no_client_auth();
-    let shown: Token =
-        text::read(token).map_err(|e| at(token, &e))?.parse().map_err(|why: String| at(token, &why))?;
+    let client =
+        rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let client = client
+        .map_err(|e| at(authorities, &e))?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let shown: Token = text::read(token)
+        .map_err(|e| at(token, &e))?
+        .parse()
+        .map_err(|why: String| at(token, &why))?;
     let mut value = HeaderValue::from_str(&format!("Bearer {shown}")).map_err(|e| at(token, &e))?;
     value.set_sensitive(true);
     let mut headers = HeaderMap::new();

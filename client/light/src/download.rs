@@ -26,13 +26,20 @@ const LONGEST: Duration = Duration::from_secs(3600);
 impl Network {
     /// Fetches a block with its proof, unverified. If `client` times out, downloads the block from the first
     /// validator that keeps sending.
-    pub async fn fetch_block(&self, client: &WsClient, height: u64) -> Result<FinalBlock, ChainError> {
+    pub async fn fetch_block(
+        &self,
+        client: &WsClient,
+        height: u64,
+    ) -> Result<FinalBlock, ChainError> {
         match client.block_proof(height).await {
             Err(CallError::RequestTimeout) => {}
             response => return Ok(decode(&response.map_err(failed)?.0)?),
         }
         let nearest = self.nearest().await;
-        for validator in self.validators[nearest..].iter().chain(&self.validators[..nearest]) {
+        for validator in self.validators[nearest..]
+            .iter()
+            .chain(&self.validators[..nearest])
+        {
             if let Some(bytes) = Box::pin(self.download(validator, height)).await {
                 return Ok(decode(&bytes.0)?);
             }
@@ -45,7 +52,10 @@ impl Network {
         let hashes = self.validators.iter().map(|validator| async move {
             let found = decode(&self.download(validator, height).await?.0).ok()?;
             let client = self.dialer.dial(validator).await.ok()?;
-            let proven = self.verify_block(&client, found, height, &mut None).await.ok()?;
+            let proven = self
+                .verify_block(&client, found, height, &mut None)
+                .await
+                .ok()?;
             Some((validator, proven.block.header.hash()))
         });
         join_all(hashes).await.into_iter().flatten().collect()
@@ -53,7 +63,11 @@ impl Network {
 
     async fn download(&self, validator: &Address, height: u64) -> Option<Bytes> {
         let received = Arc::<AtomicUsize>::default();
-        let client = self.dialer.dial_counting(validator, LONGEST, received.clone()).await.ok()?;
+        let client = self
+            .dialer
+            .dial_counting(validator, LONGEST, received.clone())
+            .await
+            .ok()?;
         let mut response = std::pin::pin!(client.block_proof(height));
         loop {
             match tokio::time::timeout(STALL, &mut response).await {

@@ -29,7 +29,13 @@ impl Epochs {
 
     /// The last block of an epoch that is known to have ended.
     pub fn end_of(&self, epoch: u64) -> Option<u64> {
-        Some(self.ends.get(usize::try_from(epoch).ok()?)?.checkpoint.sequence.0)
+        Some(
+            self.ends
+                .get(usize::try_from(epoch).ok()?)?
+                .checkpoint
+                .sequence
+                .0,
+        )
     }
 
     /// The number of validators in the current epoch, unless it is epoch 0.
@@ -41,17 +47,29 @@ impl Epochs {
     pub(crate) fn accept(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
         let (epoch, before) = (certified.checkpoint.epoch.0, (self.current(), self.newest));
         // On an idle chain, the end of an epoch stays the newest checkpoint.
-        let is_last_end = self.ends.last().is_some_and(|end| end.checkpoint == certified.checkpoint);
+        let is_last_end = self
+            .ends
+            .last()
+            .is_some_and(|end| end.checkpoint == certified.checkpoint);
         if epoch < self.newest || epoch < self.current() && !is_last_end {
-            let file = self.file.as_ref().map(|file| format!(" (recorded in {})", file.display()));
-            let why = format!("epoch {epoch} is known to have ended{}", file.unwrap_or_default());
+            let file = self
+                .file
+                .as_ref()
+                .map(|file| format!(" (recorded in {})", file.display()));
+            let why = format!(
+                "epoch {epoch} is known to have ended{}",
+                file.unwrap_or_default()
+            );
             return Err(ChainError::NotProven(why));
         }
         self.newest = epoch;
         if epoch == self.current() && certified.is_last_of_its_epoch() {
             self.ends.push(certified.clone());
         }
-        if let Some(file) = self.file.as_ref().filter(|_| before != (self.current(), self.newest))
+        if let Some(file) = self
+            .file
+            .as_ref()
+            .filter(|_| before != (self.current(), self.newest))
             && let Err(error) = self.save(file)
         {
             tracing::warn!(%error, file = %file.display(), "cannot record the verified epochs");
@@ -61,11 +79,14 @@ impl Epochs {
 
     fn save(&self, file: &Path) -> std::io::Result<()> {
         // Another process may have seen more.
-        if read(file).is_some_and(|(newest, ends)| (ends.len(), newest) >= (self.ends.len(), self.newest)) {
+        if read(file)
+            .is_some_and(|(newest, ends)| (ends.len(), newest) >= (self.ends.len(), self.newest))
+        {
             return Ok(());
         }
         let mut out = OutFile::create(file)?;
-        out.file().write_all(&encode(&(self.newest, self.ends.clone())))?;
+        out.file()
+            .write_all(&encode(&(self.newest, self.ends.clone())))?;
         out.publish()
     }
 }

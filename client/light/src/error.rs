@@ -79,7 +79,10 @@ impl ChainError {
             status.name,
             status.chain
         );
-        Self::Access { path: genesis.display().to_string(), why }
+        Self::Access {
+            path: genesis.display().to_string(),
+            why,
+        }
     }
 
     /// Returns whether the client's genesis belongs to a different chain than the validator runs.
@@ -99,7 +102,10 @@ impl ChainError {
 
     /// Creates an error for which [`Self::is_changed`] holds.
     pub fn changed(file: &Path) -> Self {
-        Self::Access { path: file.display().to_string(), why: Mark::CHANGED.to_string() }
+        Self::Access {
+            path: file.display().to_string(),
+            why: Mark::CHANGED.to_string(),
+        }
     }
 
     /// Returns whether an input file changed while it was being read.

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use wmall_proto::Address;
-use wmall_proto::health::{ACCESS_HELD, CODES, Finding, GATEWAY_CHECKS, Severity, UPKEEP_CODES, chain_halt};
+use wmall_proto::health::{
+    ACCESS_HELD, CODES, Finding, GATEWAY_CHECKS, Severity, UPKEEP_CODES, chain_halt,
+};
 use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
 
 use wmall_base::human::{show_bytes, show_ms};
@@ -33,8 +35,9 @@ pub struct ChainPromise {
 
 /// The first eight entries of [`CHAIN_CHECKS`]. Deprecated: it cannot grow, because an array's length is part
 /// of its type.
-pub const CHAIN_PROMISES: [ChainPromise; 8] =
-    *CHAIN_CHECKS.first_chunk().expect("CHAIN_CHECKS has at least eight entries");
+pub const CHAIN_PROMISES: [ChainPromise; 8] = *CHAIN_CHECKS
+    .first_chunk()
+    .expect("CHAIN_CHECKS has at least eight entries");
 
 /// All health checks of a chain.
 pub const CHAIN_CHECKS: &[ChainPromise] = &[
@@ -64,7 +67,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "start the validators that are down, and restart no others until they are back; `wmall chain \
              status` lists them",
         broken: |answers| {
-            let Voters { count, size, quorum } = voters(answers)?;
+            let Voters {
+                count,
+                size,
+                quorum,
+            } = voters(answers)?;
             (count == quorum).then(|| {
                 let stranded = named("; cut off or far behind", answers, |s| is_stranded(answers, s))
                     .unwrap_or_default();
@@ -82,8 +89,13 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
              chain status`; do not restart the validators",
         broken: |answers| {
             let waiting = heard(answers).find(|status| status.state == "waiting")?;
-            let why = waiting.archive_error.as_deref().unwrap_or("archiving is slow");
-            Some(format!("block production is paused until more blocks are archived: {why}"))
+            let why = waiting
+                .archive_error
+                .as_deref()
+                .unwrap_or("archiving is slow");
+            Some(format!(
+                "block production is paused until more blocks are archived: {why}"
+            ))
         },
     },
     ChainPromise {
@@ -92,7 +104,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "All validators compute the same state",
         advice: "stop the validator, keep its data directory for investigation, and start it with a new one: \
              see docs/guides/recover.md",
-        broken: |answers| named("state differs from the quorum's", answers, |s| s.state == "diverged"),
+        broken: |answers| {
+            named("state differs from the quorum's", answers, |s| {
+                s.state == "diverged"
+            })
+        },
     },
     ChainPromise {
         code: "VALIDATORS_SILENT",
@@ -102,8 +118,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
              client's configuration",
         broken: |answers| {
             heard(answers).next()?;
-            let silent =
-                answers.iter().filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
+            let silent = answers
+                .iter()
+                .filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
             let silent: Vec<String> = silent.map(|(address, _)| address.to_string()).collect();
             (!silent.is_empty()).then(|| format!("no response from {}", silent.join(", ")))
         },
@@ -114,7 +131,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Validators can write to the archive",
         advice: "check that the store accepts writes, and that the validators' certificates are valid and have \
              write access",
-        broken: |answers| named("cannot write to the archive", answers, |s| s.archive_error.is_some()),
+        broken: |answers| {
+            named("cannot write to the archive", answers, |s| {
+                s.archive_error.is_some()
+            })
+        },
     },
     ChainPromise {
         code: "VALIDATOR_CLOCK_SKEW",
@@ -123,7 +144,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "synchronise the clock with NTP and restart the validator; if all validators but the primary \
              are listed, fix the primary's clock",
         broken: |answers| {
-            named("clock differs from the primary's by more than 2.5 s", answers, StatusView::is_clock_off)
+            named(
+                "clock differs from the primary's by more than 2.5 s",
+                answers,
+                StatusView::is_clock_off,
+            )
         },
     },
     ChainPromise {
@@ -140,8 +165,12 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "The client's genesis matches the chain that the validators run",
         advice: "correct `genesis` or `validators` under `[chain]` in the client's configuration",
         broken: |answers| {
-            let mut errors = answers.iter().filter_map(|(_, answer)| answer.as_ref().err());
-            errors.find(|error| error.is_other_chain()).map(ToString::to_string)
+            let mut errors = answers
+                .iter()
+                .filter_map(|(_, answer)| answer.as_ref().err());
+            errors
+                .find(|error| error.is_other_chain())
+                .map(ToString::to_string)
         },
     },
     ChainPromise {
@@ -167,7 +196,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         broken: |answers| {
             explained(answers, |s| {
                 let free = show_bytes(s.disk.filter(|disk| disk.full)?.free_bytes);
-                Some(format!("the disk is nearly full ({free} free), so transactions are rejected"))
+                Some(format!(
+                    "the disk is nearly full ({free} free), so transactions are rejected"
+                ))
             })
         },
     },
@@ -179,7 +210,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         broken: |answers| {
             explained(answers, |s| {
                 let free = show_bytes(s.disk.filter(|disk| disk.low && !disk.full)?.free_bytes);
-                Some(format!("the disk is low on space ({free} free), so no snapshot is taken"))
+                Some(format!(
+                    "the disk is low on space ({free} free), so no snapshot is taken"
+                ))
             })
         },
     },
@@ -190,8 +223,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "check the validators' clocks; if they are correct, wait until they catch up, because chain \
              time never goes back",
         broken: |answers| {
-            let most =
-                heard(answers).filter(|s| s.is_chain_time_ahead()).max_by_key(|s| s.chain_time_ahead_ms)?;
+            let most = heard(answers)
+                .filter(|s| s.is_chain_time_ahead())
+                .max_by_key(|s| s.chain_time_ahead_ms)?;
             let ahead = show_ms(most.chain_time_ahead_ms / 1000 * 1000);
             named(
                 &format!("chain time is up to {ahead} ahead of the clock"),
@@ -210,7 +244,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             explained(answers, |s| {
                 Some(match s.rejoin?.wait_ms.div_ceil(1000) {
                     0 => "lost its vote log; waiting for a quorum to let it rejoin".into(),
-                    seconds => format!("lost its vote log; can ask to rejoin in {}", show_ms(seconds * 1000)),
+                    seconds => format!(
+                        "lost its vote log; can ask to rejoin in {}",
+                        show_ms(seconds * 1000)
+                    ),
                 })
             })
         },
@@ -221,9 +258,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Only listed followers can read the chain",
         advice: "list the followers' keys in `[followers] allow` of each validator, or set `allow = []`",
         broken: |answers| {
-            named("any peer that has the genesis can connect and read the chain", answers, |s| {
-                s.followers_open
-            })
+            named(
+                "any peer that has the genesis can connect and read the chain",
+                answers,
+                |s| s.followers_open,
+            )
         },
     },
     ChainPromise {
@@ -233,10 +272,13 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "install the release that the other validators run, and restart the node",
         broken: |answers| {
             let versions = heard(answers).filter_map(|s| s.protocol.as_ref());
-            let needed = versions.map(|protocol| protocol.next.unwrap_or(protocol.current)).max()?;
+            let needed = versions
+                .map(|protocol| protocol.next.unwrap_or(protocol.current))
+                .max()?;
             explained(answers, |s| {
                 let newest = s.protocol.as_ref().map_or(1, |protocol| protocol.newest);
-                (newest < needed).then(|| format!("supports protocol {newest}, but the chain needs {needed}"))
+                (newest < needed)
+                    .then(|| format!("supports protocol {newest}, but the chain needs {needed}"))
             })
         },
     },
@@ -247,8 +289,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "`wmall reserve show` has the figures; the council must take this up with the merchant: see docs/runbook.md",
         broken: |answers| {
             let assets = &heard(answers).max_by_key(|s| s.height)?.underbacked_assets;
-            (!assets.is_empty())
-                .then(|| format!("the basket's points of the assets {assets:?} have lost too much value"))
+            (!assets.is_empty()).then(|| {
+                format!("the basket's points of the assets {assets:?} have lost too much value")
+            })
         },
     },
     ChainPromise {
@@ -270,7 +313,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             let keys = &heard(answers).max_by_key(|s| s.height)?.seated_offenders;
             let keys = Vec::from_iter(keys.iter().map(|key| wmall_ledger::show_key(&key.0)));
             (!keys.is_empty()).then(|| {
-                format!("these validators have equivocated and keep their seats: {}", keys.join(", "))
+                format!(
+                    "these validators have equivocated and keep their seats: {}",
+                    keys.join(", ")
+                )
             })
         },
     },
@@ -281,8 +327,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "each attestor must keep `wmall node attest` running; `wmall equity show` lists who has reported",
         broken: |answers| {
             let is_missing = heard(answers).max_by_key(|s| s.height)?.storage_unattested;
-            is_missing
-                .then(|| "the last storage rewards were not paid, because too few attestors reported".into())
+            is_missing.then(|| {
+                "the last storage rewards were not paid, because too few attestors reported".into()
+            })
         },
     },
 ];
@@ -309,8 +356,20 @@ pub fn finding_codes() -> Vec<&'static str> {
 /// Runs all of [`CHAIN_CHECKS`] on the result of `ChainClient::statuses`, and
 /// returns a finding for each failed check.
 pub fn chain_health(answers: &Answers) -> Vec<Finding> {
-    let finding = |&ChainPromise { code, severity, advice, broken, .. }: &ChainPromise| {
-        Some(Finding { code, severity, what: broken(answers)?, advice, muted: false })
+    let finding = |&ChainPromise {
+                       code,
+                       severity,
+                       advice,
+                       broken,
+                       ..
+                   }: &ChainPromise| {
+        Some(Finding {
+            code,
+            severity,
+            what: broken(answers)?,
+            advice,
+            muted: false,
+        })
     };
     CHAIN_CHECKS.iter().filter_map(finding).collect()
 }
@@ -321,7 +380,11 @@ pub fn halt_of(answers: &Answers) -> Option<String> {
 }
 
 fn stopped(answers: &Answers) -> Option<String> {
-    let Voters { count, size, quorum } = voters(answers)?;
+    let Voters {
+        count,
+        size,
+        quorum,
+    } = voters(answers)?;
     if count < quorum && heard(answers).all(|status| status.seat.is_none()) {
         return Some(format!(
             "only followers respond, and they are connected to {count} of {size} validators; the other \
@@ -331,10 +394,15 @@ fn stopped(answers: &Answers) -> Option<String> {
     if count < quorum {
         let causes = [
             named("; stopped by a fork", answers, |s| s.fork.is_some()),
-            named("; cut off or far behind", answers, |s| is_stranded(answers, s)),
+            named("; cut off or far behind", answers, |s| {
+                is_stranded(answers, s)
+            }),
             named("; vote log lost", answers, |s| s.rejoin.is_some()),
             explained(answers, |s| {
-                Some(format!("catching up to block {}, which the archive has certified", s.adopting_height?))
+                Some(format!(
+                    "catching up to block {}, which the archive has certified",
+                    s.adopting_height?
+                ))
             })
             .map(|why| format!("; {why}")),
         ];
@@ -345,13 +413,21 @@ fn stopped(answers: &Answers) -> Option<String> {
     }
     // A stall at a lagging validator is a local problem. CHAIN_WAITS covers a stall caused by the archive.
     let height = heard(answers).map(|status| status.height).max()?;
-    let stalled = heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
+    let stalled =
+        heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
     let waited = show_ms(stalled.stalled_ms / 1000 * 1000);
-    Some(format!("transactions have been pending at {} for {waited} without a new block", stalled.name))
+    Some(format!(
+        "transactions have been pending at {} for {waited} without a new block",
+        stalled.name
+    ))
 }
 
 fn any_responds(answers: &Answers) -> bool {
-    answers.iter().any(|(_, answer)| answer.as_ref().map_or_else(ChainError::is_other_chain, |_| true))
+    answers.iter().any(|(_, answer)| {
+        answer
+            .as_ref()
+            .map_or_else(ChainError::is_other_chain, |_| true)
+    })
 }
 
 /// Lists the validators for which `why` has an explanation. Equal explanations are merged.
@@ -360,13 +436,17 @@ fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> 
     for (why, status) in heard(answers).filter_map(|status| Some((why(status)?, status))) {
         groups.entry(why).or_default().push(&status.name);
     }
-    let groups: Vec<String> =
-        groups.iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect();
+    let groups: Vec<String> = groups
+        .iter()
+        .map(|(why, names)| format!("{}: {why}", names.join(", ")))
+        .collect();
     (!groups.is_empty()).then(|| groups.join("; "))
 }
 
 pub(crate) fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
-    answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+    answers
+        .iter()
+        .filter_map(|(_, answer)| answer.as_ref().ok())
 }
 
 /// The number of voting validators, the size of the validator set, and the quorum size.
@@ -394,14 +474,24 @@ pub(crate) fn is_stranded(answers: &Answers, status: &StatusView) -> bool {
 /// known to abstain or to be stranded. Returns `None` if no validator responds.
 pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
     let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
-    let count = newest.connected.saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
+    let count = newest
+        .connected
+        .saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
     // A stranded validator may or may not be among those connections.
-    let unfit = heard(answers).filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
+    let unfit = heard(answers)
+        .filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
     let count = count.min(newest.validators.saturating_sub(unfit.count() as u64));
-    Some(Voters { count, size: newest.validators, quorum: newest.quorum() })
+    Some(Voters {
+        count,
+        size: newest.validators,
+        quorum: newest.quorum(),
+    })
 }
 
 fn named(what: &str, answers: &Answers, is: impl Fn(&StatusView) -> bool) -> Option<String> {
-    let names: Vec<&str> = heard(answers).filter(|s| is(s)).map(|status| status.name.as_str()).collect();
+    let names: Vec<&str> = heard(answers)
+        .filter(|s| is(s))
+        .map(|status| status.name.as_str())
+        .collect();
     (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
 }

@@ -27,7 +27,8 @@ pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
 pub use epochs::Epochs;
 pub use error::{ChainError, failed};
 pub use health::{
-    CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, MAILBOX_FAILING, chain_health, finding_codes, halt_of,
+    CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, MAILBOX_FAILING, chain_health, finding_codes,
+    halt_of,
 };
 pub use links::ChainLinks;
 pub use network::{Followed, Network};

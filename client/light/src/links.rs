@@ -27,8 +27,13 @@ impl ChainLinks {
 
     /// Returns a validator's name, with its key if the name is unknown or ambiguous.
     fn name(&self, key: Hex) -> String {
-        let name = self.report_of(key).map_or("validator", |(status, _)| &status.name);
-        let is_shared = self.0.iter().any(|(other, _)| other.name == name && other.key != key);
+        let name = self
+            .report_of(key)
+            .map_or("validator", |(status, _)| &status.name);
+        let is_shared = self
+            .0
+            .iter()
+            .any(|(other, _)| other.name == name && other.key != key);
         if is_shared || self.report_of(key).is_none() {
             format!("{name} {:.16}", key.to_string())
         } else {
@@ -37,13 +42,21 @@ impl ChainLinks {
     }
 
     fn network(&self, keep: impl Fn(&StatusView, &LinkView) -> bool) -> NetworkStatus {
-        let all = self.0.iter().flat_map(|(status, links)| links.iter().map(move |link| (status, link)));
-        let links = all.filter(|(status, link)| keep(status, link)).map(|(status, link)| Link {
-            from: self.name(status.key),
-            to: self.name(link.key),
-            path: link.path,
-        });
-        let spare = self.0.first().map_or(0, |(status, _)| status.validators - status.quorum());
+        let all = self
+            .0
+            .iter()
+            .flat_map(|(status, links)| links.iter().map(move |link| (status, link)));
+        let links = all
+            .filter(|(status, link)| keep(status, link))
+            .map(|(status, link)| Link {
+                from: self.name(status.key),
+                to: self.name(link.key),
+                path: link.path,
+            });
+        let spare = self
+            .0
+            .first()
+            .map_or(0, |(status, _)| status.validators - status.quorum());
         NetworkStatus::new(links.collect(), |site| site.len() as u64 > spare)
     }
 
@@ -52,7 +65,10 @@ impl ChainLinks {
     pub fn status(&self) -> NetworkStatus {
         let is_settled = |link: &LinkView| link.age_ms >= CONNECTS_WITHIN_MS;
         self.network(|from, link| {
-            let mut reverse = self.report_of(link.key).into_iter().flat_map(|(_, links)| links);
+            let mut reverse = self
+                .report_of(link.key)
+                .into_iter()
+                .flat_map(|(_, links)| links);
             // The broken link may hide its far end from this client too.
             let is_hidden = self.report_of(link.key).is_none()
                 && self.0.iter().flat_map(|(_, links)| links).any(|other| {
@@ -67,19 +83,37 @@ impl ChainLinks {
     /// Explains why broken links would halt the chain if the named validators stopped, if they would.
     pub fn harm_of_stop(&self, names: &[&str]) -> Option<String> {
         let quorum = self.0.first()?.0.quorum() as usize;
-        let reached = self.0.iter().flat_map(|(_, links)| links).filter(|link| link.path.is_some());
-        let running =
-            Vec::from_iter(reached.map(|link| link.key).chain(self.0.iter().map(|(status, _)| status.key)));
+        let reached = self
+            .0
+            .iter()
+            .flat_map(|(_, links)| links)
+            .filter(|link| link.path.is_some());
+        let running = Vec::from_iter(
+            reached
+                .map(|link| link.key)
+                .chain(self.0.iter().map(|(status, _)| status.key)),
+        );
         let network = self.network(|_, link| running.contains(&link.key));
         let broken = network.describe_broken()?;
         let has_quorum_without = |names: &[&str]| {
-            let votes = |s: &StatusView| !(s.abstains() || s.is_behind() || names.contains(&s.name.as_str()));
-            let voters =
-                running.iter().filter(|key| self.report_of(**key).is_none_or(|(status, _)| votes(status)));
-            !network.core(BTreeSet::from_iter(voters.map(|key| self.name(*key))), quorum).is_empty()
+            let votes = |s: &StatusView| {
+                !(s.abstains() || s.is_behind() || names.contains(&s.name.as_str()))
+            };
+            let voters = running.iter().filter(|key| {
+                self.report_of(**key)
+                    .is_none_or(|(status, _)| votes(status))
+            });
+            !network
+                .core(
+                    BTreeSet::from_iter(voters.map(|key| self.name(*key))),
+                    quorum,
+                )
+                .is_empty()
         };
         (has_quorum_without(&[]) && !has_quorum_without(names)).then(|| {
-            format!("the remaining validators could not form a quorum of {quorum}: there is {broken}")
+            format!(
+                "the remaining validators could not form a quorum of {quorum}: there is {broken}"
+            )
         })
     }
 }

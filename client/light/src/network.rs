@@ -49,11 +49,19 @@ pub struct Network {
 impl Network {
     /// Loads the genesis and the credentials that `config` names, without contacting a validator.
     pub fn open(config: &ChainConfig, timeout: Duration) -> Result<Self, ChainError> {
-        Self::new(config, GenesisDirectory::new(&config.genesis).load()?, timeout)
+        Self::new(
+            config,
+            GenesisDirectory::new(&config.genesis).load()?,
+            timeout,
+        )
     }
 
     /// Like [`Self::open`], with a genesis that is already loaded.
-    pub fn new(config: &ChainConfig, genesis: Genesis, timeout: Duration) -> Result<Self, ChainError> {
+    pub fn new(
+        config: &ChainConfig,
+        genesis: Genesis,
+        timeout: Duration,
+    ) -> Result<Self, ChainError> {
         let dialer = Dialer::new(config, genesis.id().0.into(), timeout)?;
         Ok(Self {
             validators: config.validators.clone(),
@@ -76,46 +84,78 @@ impl Network {
     }
 
     async fn first_to_respond(&self, home: Option<usize>) -> usize {
-        let known = self.nearest.lock().unwrap_or_else(PoisonError::into_inner).get(&home).copied();
+        let known = self
+            .nearest
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&home)
+            .copied();
         if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_FOR) {
             return index;
         }
         let (first, head_start) = home.map_or((0, HEAD_START), |home| (home, HOME_HEAD_START));
-        if self.validators.len() < 2 || self.validators.get(first).is_none_or(Address::is_loopback) {
+        if self.validators.len() < 2 || self.validators.get(first).is_none_or(Address::is_loopback)
+        {
             return first;
         }
         let dial = |index: usize| async move {
-            tokio::time::sleep(if index == first { Duration::ZERO } else { head_start }).await;
+            tokio::time::sleep(if index == first {
+                Duration::ZERO
+            } else {
+                head_start
+            })
+            .await;
             let dialer = self.dialer.clone();
             let validator = self.validators[index].clone();
             let dialling = async move {
-                dialer.dial_with_recent_status(&validator, QUICK_CALL_TIMEOUT).await.map(|(_, status)| status)
+                dialer
+                    .dial_with_recent_status(&validator, QUICK_CALL_TIMEOUT)
+                    .await
+                    .map(|(_, status)| status)
             };
             let status = tokio::spawn(dialling).await.ok()?.ok()?;
             (!status.is_behind() && !status.is_cut_off()).then_some(index)
         };
         let dials = FuturesUnordered::from_iter((0..self.validators.len()).map(dial));
-        let index = dials.filter_map(std::future::ready).next().await.unwrap_or(first);
-        self.nearest.lock().unwrap_or_else(PoisonError::into_inner).insert(home, (index, Instant::now()));
+        let index = dials
+            .filter_map(std::future::ready)
+            .next()
+            .await
+            .unwrap_or(first);
+        self.nearest
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(home, (index, Instant::now()));
         index
     }
 
     /// Returns the links of each validator that reports them. Earlier releases do not.
     pub async fn links(&self) -> ChainLinks {
         let ask = |client: WsClient| async move {
-            let (status, links) = tokio::try_join!(client.status(), client.links()).map_err(failed)?;
+            let (status, links) =
+                tokio::try_join!(client.status(), client.links()).map_err(failed)?;
             Ok((self.dialer.same_chain(status)?, links))
         };
-        ChainLinks::new(self.ask_each(ask).await.into_iter().filter_map(|(_, answer)| answer.ok()))
+        ChainLinks::new(
+            self.ask_each(ask)
+                .await
+                .into_iter()
+                .filter_map(|(_, answer)| answer.ok()),
+        )
     }
 
     /// Returns the findings about late or failed work of the ledger, from the validator with the newest block.
     pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
         let ask = |client: WsClient| async move {
-            let (status, backlog) = tokio::try_join!(client.status(), client.backlog()).map_err(failed)?;
+            let (status, backlog) =
+                tokio::try_join!(client.status(), client.backlog()).map_err(failed)?;
             Ok((self.dialer.same_chain(status)?.height, backlog))
         };
-        let all = self.ask_each(ask).await.into_iter().filter_map(|(_, answer)| answer.ok());
+        let all = self
+            .ask_each(ask)
+            .await
+            .into_iter()
+            .filter_map(|(_, answer)| answer.ok());
         all.max_by_key(|(height, _)| *height)
             .map(|(_, backlog)| crate::backlog::findings(&backlog))
             .unwrap_or_default()
@@ -123,7 +163,10 @@ impl Network {
 
     /// Connects to a validator at which block `height` is final, or else to the one that is closest.
     pub async fn final_up_to(&self, height: u64) -> Result<Connection, ChainError> {
-        self.choose(self.nearest().await, |status| height.saturating_sub(status.final_height)).await
+        self.choose(self.nearest().await, |status| {
+            height.saturating_sub(status.final_height)
+        })
+        .await
     }
 
     /// Connects to the first up-to-date validator for which `lacks` returns 0, or else to the best one that
@@ -133,23 +176,33 @@ impl Network {
         first: usize,
         lacks: impl Fn(&StatusView) -> u64,
     ) -> Result<Connection, ChainError> {
-        let (mut others, mut last) =
-            (Vec::new(), ChainError::Unreachable("the configuration lists no validators".into()));
+        let (mut others, mut last) = (
+            Vec::new(),
+            ChainError::Unreachable("the configuration lists no validators".into()),
+        );
         for i in 0..self.validators.len() {
             let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
-            let limit = if is_only_one_left { self.timeout } else { QUICK_CALL_TIMEOUT };
+            let limit = if is_only_one_left {
+                self.timeout
+            } else {
+                QUICK_CALL_TIMEOUT
+            };
             let validator = &self.validators[(first + i) % self.validators.len()];
             let mut dialled = self.dialer.dial_with_recent_status(validator, limit).await;
             // It may have caught up since that status.
-            if dialled.as_ref().is_ok_and(|(_, status)| lacks(status) > 0) && !validator.is_loopback() {
+            if dialled.as_ref().is_ok_and(|(_, status)| lacks(status) > 0)
+                && !validator.is_loopback()
+            {
                 drop(dialled);
                 dialled = self.dialer.dial_with_status(validator, limit).await;
             }
             match dialled {
-                Ok((client, status)) => match (status.is_behind(), lacks(&status), status.is_cut_off()) {
-                    (false, 0, false) => return Ok(client),
-                    faults => others.push((faults, client)),
-                },
+                Ok((client, status)) => {
+                    match (status.is_behind(), lacks(&status), status.is_cut_off()) {
+                        (false, 0, false) => return Ok(client),
+                        faults => others.push((faults, client)),
+                    }
+                }
                 Err(error) => {
                     let mut nearest = self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
                     nearest.retain(|_, (index, _)| self.validators[*index] != *validator);
@@ -157,11 +210,18 @@ impl Network {
                 }
             }
         }
-        others.into_iter().min_by_key(|(faults, _)| *faults).map(|(_, client)| client).ok_or(last)
+        others
+            .into_iter()
+            .min_by_key(|(faults, _)| *faults)
+            .map(|(_, client)| client)
+            .ok_or(last)
     }
 
     /// Returns a proven block, and the checkpoints that end the epochs before it.
-    pub async fn export(&self, height: u64) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
+    pub async fn export(
+        &self,
+        height: u64,
+    ) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
         let request = |client: Connection| async move {
             let mut followed = None;
             let block = self.proven_block(&client, height, &mut followed).await?;
@@ -172,8 +232,11 @@ impl Network {
 
     /// Returns the status of each validator.
     pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
-        self.ask_each(|client| async move { self.dialer.same_chain(client.status().await.map_err(failed)?) })
-            .await
+        self.ask_each(|client| async move {
+            self.dialer
+                .same_chain(client.status().await.map_err(failed)?)
+        })
+        .await
     }
 
     /// Sends a request to all validators concurrently.
@@ -182,7 +245,12 @@ impl Network {
         ask: impl Fn(WsClient) -> F,
     ) -> Vec<(Address, Result<T, ChainError>)> {
         let answer = async |validator: &Address| ask(self.dialer.dial(validator).await?).await;
-        join_all(self.validators.iter().map(async |v| (v.clone(), answer(v).await))).await
+        join_all(
+            self.validators
+                .iter()
+                .map(async |v| (v.clone(), answer(v).await)),
+        )
+        .await
     }
 
     /// Fetches a block and verifies its proof. Caches the light client in `known` for the next call.
@@ -192,7 +260,13 @@ impl Network {
         height: u64,
         known: &mut Option<Followed>,
     ) -> Result<FinalBlock, ChainError> {
-        self.verify_block(client, self.fetch_block(client, height).await?, height, known).await
+        self.verify_block(
+            client,
+            self.fetch_block(client, height).await?,
+            height,
+            known,
+        )
+        .await
     }
 
     /// Verifies that `found` is the final block at `height`. `known` is as in [`Self::proven_block`].
@@ -204,7 +278,9 @@ impl Network {
         known: &mut Option<Followed>,
     ) -> Result<FinalBlock, ChainError> {
         if found.block.header.sequence.0 != height {
-            return Err(ChainError::NotProven("the proof is for a different block".into()));
+            return Err(ChainError::NotProven(
+                "the proof is for a different block".into(),
+            ));
         }
         let epoch = found.checkpoint.checkpoint.epoch;
         let followed = match known.take().filter(|(light, _)| light.newest() == epoch) {

@@ -42,12 +42,18 @@ impl Pool {
 
     pub(crate) fn add(&self, new: Pooled) {
         let mut all = self.lock();
-        if all.iter().filter(|one| one.validator == new.validator).count() < MAX_KEPT {
+        if all
+            .iter()
+            .filter(|one| one.validator == new.validator)
+            .count()
+            < MAX_KEPT
+        {
             all.push(new);
         }
     }
 
     pub(crate) fn remove(&self, connection: &Connection) {
-        self.lock().retain(|one| !Arc::ptr_eq(&one.connection, connection));
+        self.lock()
+            .retain(|one| !Arc::ptr_eq(&one.connection, connection));
     }
 }

@@ -8,23 +8,34 @@ use crate::health::{Answers, Voters, heard, is_stranded, voters};
 /// Explains why stopping the named validators would halt the chain. Returns `None` if a quorum would remain,
 /// or if no validator responds.
 pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
-    let Voters { count, size, quorum } = voters(answers)?;
+    let Voters {
+        count,
+        size,
+        quorum,
+    } = voters(answers)?;
     let seated = || {
-        heard(answers)
-            .filter(|status| status.seat.is_some() && !status.abstains() && !is_stranded(answers, status))
+        heard(answers).filter(|status| {
+            status.seat.is_some() && !status.abstains() && !is_stranded(answers, status)
+        })
     };
     let is_named = |status: &StatusView| names.contains(&status.name.as_str());
     // A validator that has just restarted is connected, but cannot vote until it has caught up.
-    let left = count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);
+    let left =
+        count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);
     let is_needed = left < quorum && seated().any(|s| is_named(s) && !s.is_behind());
-    is_needed
-        .then(|| format!("only {left} of {size} validators would be voting, and a quorum needs {quorum}"))
+    is_needed.then(|| {
+        format!("only {left} of {size} validators would be voting, and a quorum needs {quorum}")
+    })
 }
 
 /// Explains why changing the validators from `seats` to `keys` would halt the chain, if it would.
 ///
 /// A key counts as running if its node responds, or if a validator is connected to it.
-pub fn harm_of_membership(answers: &Answers, seats: &[SeatView], keys: &[PublicKey]) -> Option<String> {
+pub fn harm_of_membership(
+    answers: &Answers,
+    seats: &[SeatView],
+    keys: &[PublicKey],
+) -> Option<String> {
     let is_running = |key: &Hex| match heard(answers).find(|status| status.key == *key) {
         Some(status) => !matches!(&*status.state, "diverged" | "forked") && status.rejoin.is_none(),
         None => {
@@ -32,7 +43,11 @@ pub fn harm_of_membership(answers: &Answers, seats: &[SeatView], keys: &[PublicK
                 || heard(answers).any(|status| status.followers.contains(key))
         }
     };
-    let down: Vec<Hex> = keys.iter().map(|key| Hex(*key)).filter(|key| !is_running(key)).collect();
+    let down: Vec<Hex> = keys
+        .iter()
+        .map(|key| Hex(*key))
+        .filter(|key| !is_running(key))
+        .collect();
     let quorum = Quorum::new(u32::try_from(keys.len()).ok()?).ok()?.quorum() as usize;
     let (size, running) = (keys.len(), keys.len() - down.len());
     let down: Vec<String> = down.iter().map(ToString::to_string).collect();
@@ -50,14 +65,20 @@ pub fn harm_of_membership(answers: &Answers, seats: &[SeatView], keys: &[PublicK
 /// `map_version` is the version of the store's current cluster map.
 pub fn harm_of_deletion(answers: &Answers, map_version: u64) -> Option<String> {
     if !answers.is_empty() && heard(answers).next().is_none() {
-        return Some("no validator responds, so the chain's archive has not been checked for gaps".into());
+        return Some(
+            "no validator responds, so the chain's archive has not been checked for gaps".into(),
+        );
     }
     heard(answers).find_map(|status| {
         let (name, archive) = (&status.name, status.archive.as_ref()?);
         match &archive.gap {
-            Some(gap) => Some(format!("{name} is still repairing the chain's archive: {gap}")),
+            Some(gap) => Some(format!(
+                "{name} is still repairing the chain's archive: {gap}"
+            )),
             None if archive.is_scanned_at(map_version) => None,
-            None => Some(format!("{name} has not checked the chain's archive for gaps since the restore")),
+            None => Some(format!(
+                "{name} has not checked the chain's archive for gaps since the restore"
+            )),
         }
     })
 }

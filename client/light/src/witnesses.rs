@@ -24,15 +24,22 @@ impl Witnesses<'_> {
     pub fn add(&mut self, address: &Address, status: &StatusView) {
         let is_new = !self.reports.values().any(|(key, _)| *key == status.key.0);
         if is_new && status.seat.is_some() && !status.is_behind() {
-            self.reports.insert(address.to_string(), (status.key.0, status.epoch));
+            self.reports
+                .insert(address.to_string(), (status.key.0, status.epoch));
         }
     }
 
     /// Returns the number of witnesses in the newest verified epoch, and F + 1 for that epoch.
     fn tally(&self) -> (usize, usize) {
         let epochs = self.network.epochs();
-        let size = epochs.size().unwrap_or(self.network.genesis.validators.len());
-        let count = self.reports.values().filter(|(_, epoch)| *epoch >= epochs.current()).count();
+        let size = epochs
+            .size()
+            .unwrap_or(self.network.genesis.validators.len());
+        let count = self
+            .reports
+            .values()
+            .filter(|(_, epoch)| *epoch >= epochs.current())
+            .count();
         (count, size.saturating_sub(1) / 3 + 1)
     }
 
@@ -45,14 +52,21 @@ impl Witnesses<'_> {
     /// Returns `negative` if enough validators agree, and an "unconfirmed" error that quotes it otherwise.
     pub fn confirm(&self, negative: ChainError) -> ChainError {
         let (count, needed) = self.tally();
-        if count >= needed { negative } else { ChainError::unconfirmed(&negative, count, needed) }
+        if count >= needed {
+            negative
+        } else {
+            ChainError::unconfirmed(&negative, count, needed)
+        }
     }
 }
 
 impl Network {
     /// Starts to count the validators that give one negative response.
     pub fn witnesses(&self) -> Witnesses<'_> {
-        Witnesses { network: self, reports: BTreeMap::new() }
+        Witnesses {
+            network: self,
+            reports: BTreeMap::new(),
+        }
     }
 
     /// Connects to a validator and verifies the epochs up to its own, so that F is that of the current set.
@@ -61,10 +75,14 @@ impl Network {
         validator: &Address,
         limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
-        let (client, status) = self.dialer.dial_with_recent_status(validator, limit).await?;
+        let (client, status) = self
+            .dialer
+            .dial_with_recent_status(validator, limit)
+            .await?;
         if status.epoch > self.epochs().current() {
             // A validator that cannot prove its epoch adds nothing to what the client knows.
-            let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch)).await;
+            let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch))
+                .await;
         }
         Ok((client, status))
     }
@@ -83,7 +101,10 @@ impl Network {
         for validator in &self.validators {
             let request = &request;
             responses.push(async move {
-                let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
+                let (client, status) = self
+                    .dial_witness(validator, QUICK_CALL_TIMEOUT)
+                    .await
+                    .ok()?;
                 Some((validator, status, request(client).await))
             });
         }

@@ -43,13 +43,20 @@ impl Folder {
             Self::All => format!("{MESSAGES_PREFIX}{owner}/all/"),
             Self::Shop => format!("{MESSAGES_PREFIX}{owner}/shop/"),
             Self::Thread(Thread::With(other)) => format!("{MESSAGES_PREFIX}{owner}/{other}/"),
-            Self::Thread(Thread::Order(number)) => format!("{MESSAGES_PREFIX}{owner}/order-{number}/"),
+            Self::Thread(Thread::Order(number)) => {
+                format!("{MESSAGES_PREFIX}{owner}/order-{number}/")
+            }
         }
     }
 
     /// Names sort with the newest message first.
     pub(crate) fn name(self, owner: &AccountId, envelope: &Envelope) -> String {
-        format!("{}{:016x}-{}", self.prefix(owner), !envelope.header.sent_ms, envelope.id())
+        format!(
+            "{}{:016x}-{}",
+            self.prefix(owner),
+            !envelope.header.sent_ms,
+            envelope.id()
+        )
     }
 
     /// Returns the object name of the copy that `caller` discloses to an arbiter. It ends in `/TIME-ID-CALLER`.
@@ -77,16 +84,24 @@ pub(crate) struct Boxes {
 }
 
 fn is_conflict(failed: &ClientError) -> bool {
-    matches!(failed.code(), ErrorCode::PreconditionFailed | ErrorCode::AlreadyExists)
+    matches!(
+        failed.code(),
+        ErrorCode::PreconditionFailed | ErrorCode::AlreadyExists
+    )
 }
 
 fn object(name: &str) -> Result<ObjectName> {
-    name.parse().map_err(|_| invalid("this is not a position in a list of messages"))
+    name.parse()
+        .map_err(|_| invalid("this is not a position in a list of messages"))
 }
 
 impl Boxes {
     pub(crate) fn new(store: Client, bucket: BucketName) -> Self {
-        Self { store, bucket, locks: std::array::from_fn(|_| Mutex::default()) }
+        Self {
+            store,
+            bucket,
+            locks: std::array::from_fn(|_| Mutex::default()),
+        }
     }
 
     /// Returns how long the bucket keeps a message, if it deletes messages for good and keeps everything else.
@@ -99,9 +114,12 @@ impl Boxes {
             store.versioning(bucket.clone())
         )?;
         rules.retain(|rule| rule.action == Action::Expire);
-        let is_final =
-            found.rules.undelete_ms == 0 && found.rules.retention_ms == 0 && versioning == Versioning::Off;
-        let keeps_contacts = rules.iter().all(|rule| rule.objects.prefix.starts_with(MESSAGES_PREFIX));
+        let is_final = found.rules.undelete_ms == 0
+            && found.rules.retention_ms == 0
+            && versioning == Versioning::Off;
+        let keeps_contacts = rules
+            .iter()
+            .all(|rule| rule.objects.prefix.starts_with(MESSAGES_PREFIX));
         rules.retain(|rule| rule.filter == RuleFilter::default());
         let ages = rules
             .iter()
@@ -121,19 +139,42 @@ impl Boxes {
         self.lifetime_ms().await?;
         let id = u64::from_le_bytes(random::bytes());
         let content = format!("{id:MAX_TEXT$}");
-        let names =
-            Vec::from_iter((0..OBJECTS_PER_MESSAGE).map(|at| format!("{MESSAGES_PREFIX}probes/{id}-{at}")));
-        let written = join_all(names.iter().map(|name| self.write(name, &content, Condition::None))).await;
+        let names = Vec::from_iter(
+            (0..OBJECTS_PER_MESSAGE).map(|at| format!("{MESSAGES_PREFIX}probes/{id}-{at}")),
+        );
+        let written = join_all(
+            names
+                .iter()
+                .map(|name| self.write(name, &content, Condition::None)),
+        )
+        .await;
         let removed = join_all(names.iter().map(|name| self.remove(name))).await;
-        written.into_iter().map(|result| result.map(drop)).chain(removed).collect()
+        written
+            .into_iter()
+            .map(|result| result.map(drop))
+            .chain(removed)
+            .collect()
     }
 
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<(Option<T>, Condition)> {
-        let (bytes, condition) = self.store.read_for_update(&self.bucket, &object(name)?, MAX_OBJECT).await?;
+        let (bytes, condition) = self
+            .store
+            .read_for_update(&self.bucket, &object(name)?, MAX_OBJECT)
+            .await?;
         let corrupt = |_| {
-            error("corrupt", format!("the object {name} is damaged"), "the service's operator can delete it")
+            error(
+                "corrupt",
+                format!("the object {name} is damaged"),
+                "the service's operator can delete it",
+            )
         };
-        Ok((bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose().map_err(corrupt)?, condition))
+        Ok((
+            bytes
+                .map(|bytes| serde_json::from_slice(&bytes))
+                .transpose()
+                .map_err(corrupt)?,
+            condition,
+        ))
     }
 
     /// Returns false if the condition does not hold.
@@ -148,7 +189,14 @@ impl Boxes {
             condition,
             ..PutOptions::default()
         };
-        match self.store.put(&mut serde_json::json!(value).to_string().as_bytes(), &options).await {
+        match self
+            .store
+            .put(
+                &mut serde_json::json!(value).to_string().as_bytes(),
+                &options,
+            )
+            .await
+        {
             Err(failed) if is_conflict(&failed) => Ok(false),
             written => Ok(written.map(|_| true)?),
         }
@@ -159,7 +207,9 @@ impl Boxes {
         name: &str,
         change: impl Fn(&mut T) -> Result<()>,
     ) -> Result<()> {
-        let _turn = self.locks[usize::from(blake3::hash(name.as_bytes()).as_bytes()[0])].lock().await;
+        let _turn = self.locks[usize::from(blake3::hash(name.as_bytes()).as_bytes()[0])]
+            .lock()
+            .await;
         for _ in 0..ATTEMPTS {
             let (value, condition) = self.read::<T>(name).await?;
             let mut value = value.unwrap_or_default();
@@ -172,27 +222,48 @@ impl Boxes {
             }
             tokio::time::sleep(Duration::from_millis(random::bytes::<1>()[0].into())).await;
         }
-        Err(error("busy", "too many calls of this account are in progress", "try again"))
+        Err(error(
+            "busy",
+            "too many calls of this account are in progress",
+            "try again",
+        ))
     }
 
     pub(crate) async fn has(&self, name: &str) -> Result<bool> {
-        Ok(!self.store.list(self.bucket.clone(), name.into(), None, 1).await?.0.is_empty())
+        Ok(!self
+            .store
+            .list(self.bucket.clone(), name.into(), None, 1)
+            .await?
+            .0
+            .is_empty())
     }
 
     pub(crate) async fn spend(&self, counter: impl std::fmt::Display, quota: u32) -> Result<()> {
-        self.update(&format!("{MESSAGES_PREFIX}quotas/{counter}"), |usage: &mut Usage| {
-            usage.spend(now_ms(), quota)
-        })
+        self.update(
+            &format!("{MESSAGES_PREFIX}quotas/{counter}"),
+            |usage: &mut Usage| usage.spend(now_ms(), quota),
+        )
         .await
     }
 
     pub(crate) async fn contacts(&self, owner: &AccountId) -> Result<Contacts> {
-        Ok(self.read(&format!("contacts/{owner}")).await?.0.unwrap_or_default())
+        Ok(self
+            .read(&format!("contacts/{owner}"))
+            .await?
+            .0
+            .unwrap_or_default())
     }
 
-    pub(crate) async fn relate(&self, owner: &AccountId, other: AccountId, relation: Relation) -> Result<()> {
-        self.update(&format!("contacts/{owner}"), |contacts: &mut Contacts| contacts.set(other, relation))
-            .await?;
+    pub(crate) async fn relate(
+        &self,
+        owner: &AccountId,
+        other: AccountId,
+        relation: Relation,
+    ) -> Result<()> {
+        self.update(&format!("contacts/{owner}"), |contacts: &mut Contacts| {
+            contacts.set(other, relation)
+        })
+        .await?;
         let marker = format!("followers/{other}/{owner}");
         if relation == Relation::Follow {
             return self.write(&marker, owner, Condition::None).await.map(drop);
@@ -201,7 +272,11 @@ impl Boxes {
     }
 
     async fn remove(&self, name: &str) -> Result<()> {
-        match self.store.remove(self.bucket.clone(), object(name)?, Condition::None, false).await {
+        match self
+            .store
+            .remove(self.bucket.clone(), object(name)?, Condition::None, false)
+            .await
+        {
             Err(missing) if missing.code() == ErrorCode::NotFound => Ok(()),
             removed => Ok(removed?),
         }
@@ -213,8 +288,13 @@ impl Boxes {
         after: Option<AccountId>,
     ) -> Result<Vec<AccountId>> {
         let prefix = format!("followers/{owner}/");
-        let after = after.map(|last| object(&format!("{prefix}{last}"))).transpose()?;
-        let (entries, _) = self.store.list(self.bucket.clone(), prefix.clone(), after, 1000).await?;
+        let after = after
+            .map(|last| object(&format!("{prefix}{last}")))
+            .transpose()?;
+        let (entries, _) = self
+            .store
+            .list(self.bucket.clone(), prefix.clone(), after, 1000)
+            .await?;
         Ok(entries
             .iter()
             .filter_map(|entry| entry.name.as_str().strip_prefix(&prefix)?.parse().ok())
@@ -230,20 +310,39 @@ impl Boxes {
     ) -> Result<Page> {
         let oldest_ms = now_ms().saturating_sub(self.lifetime_ms().await?);
         let prefix = folder.prefix(owner);
-        let after = after.map(|last| object(&format!("{prefix}{last}"))).transpose()?;
-        let (mut entries, has_more) =
-            self.store.list(self.bucket.clone(), prefix.clone(), after, PAGE).await?;
+        let after = after
+            .map(|last| object(&format!("{prefix}{last}")))
+            .transpose()?;
+        let (mut entries, has_more) = self
+            .store
+            .list(self.bucket.clone(), prefix.clone(), after, PAGE)
+            .await?;
         // Clients merge the disclosures of a message only within a page, so a page must not end among them.
-        let last_disclosed = entries.last().filter(|_| has_more).and_then(|last| disclosed_id(&last.name));
+        let last_disclosed = entries
+            .last()
+            .filter(|_| has_more)
+            .and_then(|last| disclosed_id(&last.name));
         if last_disclosed.is_some()
-            && let Some(end) = entries.iter().rposition(|entry| disclosed_id(&entry.name) != last_disclosed)
+            && let Some(end) = entries
+                .iter()
+                .rposition(|entry| disclosed_id(&entry.name) != last_disclosed)
         {
             entries.truncate(end + 1);
         }
         let last = entries.last().filter(|_| has_more);
-        let next = last.and_then(|last| last.name.as_str().strip_prefix(&prefix)).map(Into::into);
-        let current = entries.iter().filter(|entry| entry.record.modified_ms > oldest_ms);
+        let next = last
+            .and_then(|last| last.name.as_str().strip_prefix(&prefix))
+            .map(Into::into);
+        let current = entries
+            .iter()
+            .filter(|entry| entry.record.modified_ms > oldest_ms);
         let found = try_join_all(current.map(|entry| self.read(entry.name.as_str()))).await?;
-        Ok(Page { envelopes: found.into_iter().filter_map(|(envelope, _)| envelope).collect(), next })
+        Ok(Page {
+            envelopes: found
+                .into_iter()
+                .filter_map(|(envelope, _)| envelope)
+                .collect(),
+            next,
+        })
     }
 }

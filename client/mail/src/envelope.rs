@@ -48,36 +48,77 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    pub(crate) fn seal(header: Header, text: &str, key: &KeyFile, readers: &[ReaderId]) -> Result<Self> {
+    pub(crate) fn seal(
+        header: Header,
+        text: &str,
+        key: &KeyFile,
+        readers: &[ReaderId],
+    ) -> Result<Self> {
         let text = text.trim().replace("\r\n", "\n");
         if !(1..=MAX_TEXT).contains(&text.len()) {
-            let hint = format!("this one has {}, without the white space around it", text.len());
+            let hint = format!(
+                "this one has {}, without the white space around it",
+                text.len()
+            );
             return Err(error("invalid", "a message has 1 to 4096 bytes", &hint));
         }
         let salted = [&random::bytes::<SALT>(), text.as_bytes()].concat();
         let digest = Hex(blake3::hash(&salted).into());
-        let mut this =
-            Self { header, digest, key: Hex(key.public()), signature: Vec::new(), copies: Vec::new() };
+        let mut this = Self {
+            header,
+            digest,
+            key: Hex(key.public()),
+            signature: Vec::new(),
+            copies: Vec::new(),
+        };
         this.signature = key.signer().sign(&this.id().0).into();
-        this.with_readers(&salted, readers).ok_or_else(|| invalid("the recipient's reader key is invalid"))
+        this.with_readers(&salted, readers)
+            .ok_or_else(|| invalid("the recipient's reader key is invalid"))
     }
 
     fn with_readers(&self, salted: &[u8], readers: &[ReaderId]) -> Option<Self> {
-        let copies = readers.iter().map(|reader| reader.seal_message(&self.id().0, salted).map(Sealed));
-        Some(Self { copies: copies.collect::<Option<_>>()?, ..self.clone() })
+        let copies = readers
+            .iter()
+            .map(|reader| reader.seal_message(&self.id().0, salted).map(Sealed));
+        Some(Self {
+            copies: copies.collect::<Option<_>>()?,
+            ..self.clone()
+        })
     }
 
     /// Returns the message's id, which is what its author signs.
     pub fn id(&self) -> Hex {
-        let Header { chain, from, to, author, order, sent_ms } = self.header;
-        let fields = (chain.0, from, to, author, order, sent_ms, self.digest.0, self.key.0);
-        Hex(blake3::derive_key("wmall 2026 message v1", &encode(&fields)))
+        let Header {
+            chain,
+            from,
+            to,
+            author,
+            order,
+            sent_ms,
+        } = self.header;
+        let fields = (
+            chain.0,
+            from,
+            to,
+            author,
+            order,
+            sent_ms,
+            self.digest.0,
+            self.key.0,
+        );
+        Hex(blake3::derive_key(
+            "wmall 2026 message v1",
+            &encode(&fields),
+        ))
     }
 
     /// Whether the envelope is within the limits, and its key has signed it.
     pub(crate) fn is_valid(&self) -> bool {
         (1..=MAX_COPIES).contains(&self.copies.len())
-            && self.copies.iter().all(|copy| copy.0.len() <= HPKE_OVERHEAD + SALT + MAX_TEXT)
+            && self
+                .copies
+                .iter()
+                .all(|copy| copy.0.len() <= HPKE_OVERHEAD + SALT + MAX_TEXT)
             && self.signature[..]
                 .try_into()
                 .is_ok_and(|signature| Zip215.check(&self.key.0, &self.id().0, &signature))
@@ -85,8 +126,11 @@ impl Envelope {
 
     fn salted(&self, keys: &[ReaderKey]) -> Option<Vec<u8>> {
         let id = self.is_valid().then(|| self.id().0)?;
-        let mut opened =
-            keys.iter().flat_map(|key| self.copies.iter().filter_map(|copy| key.open_message(&id, &copy.0)));
+        let mut opened = keys.iter().flat_map(|key| {
+            self.copies
+                .iter()
+                .filter_map(|copy| key.open_message(&id, &copy.0))
+        });
         opened.find(|salted| blake3::hash(salted) == self.digest.0)
     }
 
@@ -109,18 +153,57 @@ mod tests {
         let key = KeyFile::of_seed([1; 32]);
         let [shop, arbiter] = [(); 2].map(|()| [ReaderKey::generate()]);
         let from = key.account();
-        let header =
-            Header { chain: Hex([0; 32]), from, to: AccountId([2; 32]), author: from, order: 7, sent_ms: 9 };
+        let header = Header {
+            chain: Hex([0; 32]),
+            from,
+            to: AccountId([2; 32]),
+            author: from,
+            order: 7,
+            sent_ms: 9,
+        };
         let seal = |text: &str| Envelope::seal(header.clone(), text, &key, &[shop[0].id()]);
         let sealed = seal(" 杯子\r\n碎了\n").unwrap();
-        assert_eq!([sealed.open(&shop), sealed.open(&arbiter)], [Some("杯子\n碎了".into()), None]);
-        assert_eq!(sealed.resealed(&shop, arbiter[0].id()).unwrap().open(&arbiter), sealed.open(&shop));
+        assert_eq!(
+            [sealed.open(&shop), sealed.open(&arbiter)],
+            [Some("杯子\n碎了".into()), None]
+        );
+        assert_eq!(
+            sealed
+                .resealed(&shop, arbiter[0].id())
+                .unwrap()
+                .open(&arbiter),
+            sealed.open(&shop)
+        );
 
         let lie = [&[0; SALT][..], b"all is well"].concat();
-        assert_eq!(sealed.with_readers(&lie, &[arbiter[0].id()]).unwrap().open(&arbiter), None);
-        let rehashed = Envelope { digest: Hex(blake3::hash(&lie).into()), ..sealed.clone() };
-        assert_eq!(rehashed.with_readers(&lie, &[arbiter[0].id()]).unwrap().open(&arbiter), None);
-        assert!(!Envelope { header: Header { order: 8, ..header.clone() }, ..sealed }.is_valid());
+        assert_eq!(
+            sealed
+                .with_readers(&lie, &[arbiter[0].id()])
+                .unwrap()
+                .open(&arbiter),
+            None
+        );
+        let rehashed = Envelope {
+            digest: Hex(blake3::hash(&lie).into()),
+            ..sealed.clone()
+        };
+        assert_eq!(
+            rehashed
+                .with_readers(&lie, &[arbiter[0].id()])
+                .unwrap()
+                .open(&arbiter),
+            None
+        );
+        assert!(
+            !Envelope {
+                header: Header {
+                    order: 8,
+                    ..header.clone()
+                },
+                ..sealed
+            }
+            .is_valid()
+        );
         assert!(seal(&"x".repeat(MAX_TEXT)).unwrap().is_valid());
         assert!(seal(&"x".repeat(MAX_TEXT + 1)).is_err() && seal(" ").is_err());
     }

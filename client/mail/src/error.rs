@@ -20,7 +20,11 @@ pub struct MailError {
 pub(crate) type Result<T> = std::result::Result<T, MailError>;
 
 pub(crate) fn error(code: &str, reason: impl ToString, hint: &str) -> MailError {
-    MailError { code: code.into(), reason: reason.to_string(), hint: hint.into() }
+    MailError {
+        code: code.into(),
+        reason: reason.to_string(),
+        hint: hint.into(),
+    }
 }
 
 pub(crate) fn invalid(reason: impl ToString) -> MailError {
@@ -43,7 +47,11 @@ impl From<ChainError> for MailError {
                 failed,
                 "check the order's number, and that the token is that of your account",
             ),
-            _ => error("unreachable", failed, "try again; `wmall chain status` shows the validators"),
+            _ => error(
+                "unreachable",
+                failed,
+                "try again; `wmall chain status` shows the validators",
+            ),
         }
     }
 }
@@ -54,7 +62,9 @@ impl From<ClientError> for MailError {
         match failed.code() {
             ErrorCode::BadRequest => error("invalid", &failed, failed.hint()),
             ErrorCode::Corrupt => error("corrupt", &failed, failed.hint()),
-            code if code.is_transient() => error("unavailable", reason, "try again, or tell its operator"),
+            code if code.is_transient() => {
+                error("unavailable", reason, "try again, or tell its operator")
+            }
             _ => error(
                 "bad_config",
                 reason,

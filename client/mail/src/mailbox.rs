@@ -90,7 +90,14 @@ impl<'a> Mailbox<'a> {
     pub fn new(service: &'a ServiceUrl, chain: &'a ChainClient, key: &'a KeyFile) -> Self {
         let mut keys = Vec::from_iter(key.lineage().map(|key| ReaderKey::of_account(&key)));
         keys.extend(AddressSecret::all_of(key).iter().map(ReaderKey::of_shop));
-        Self { service, chain, key, account: key.account(), keys, session: Mutex::default() }
+        Self {
+            service,
+            chain,
+            key,
+            account: key.account(),
+            keys,
+            session: Mutex::default(),
+        }
     }
 
     /// Acts as the staff of a shop, in the threads of its orders. Reading them needs the shop's address secret.
@@ -103,19 +110,35 @@ impl<'a> Mailbox<'a> {
 
     /// Returns the action that publishes the key to which others seal their messages.
     pub fn registration(key: &KeyFile) -> Body {
-        Act::Register { key: ReaderKey::of_account(key).id().bytes() }.body()
+        Act::Register {
+            key: ReaderKey::of_account(key).id().bytes(),
+        }
+        .body()
     }
 
     async fn token(&self) -> Result<String> {
         let mut session = self.session.lock().await;
-        if let Some((token, _)) = session.as_ref().filter(|(_, since)| since.elapsed() < RENEW) {
+        if let Some((token, _)) = session
+            .as_ref()
+            .filter(|(_, since)| since.elapsed() < RENEW)
+        {
             return Ok(token.clone());
         }
         let config = self.service.config().await?;
         if config.chain.0 != self.chain.genesis().id().0.0 {
-            return Err(error("bad_config", "the mailbox service belongs to another chain", "check its URL"));
+            return Err(error(
+                "bad_config",
+                "the mailbox service belongs to another chain",
+                "check its URL",
+            ));
         }
-        Ok(session.insert((self.service.sign_in(&config, self.key).await?, Instant::now())).0.clone())
+        Ok(session
+            .insert((
+                self.service.sign_in(&config, self.key).await?,
+                Instant::now(),
+            ))
+            .0
+            .clone())
     }
 
     /// Every call can be repeated. A restarted service has forgotten the session.
@@ -130,7 +153,11 @@ impl<'a> Mailbox<'a> {
     }
 
     async fn reader(&self, account: &AccountId) -> Result<Option<ReaderId>> {
-        Ok(self.chain.latest_entry(&READERS, account).await?.and_then(ReaderId::new))
+        Ok(self
+            .chain
+            .latest_entry(&READERS, account)
+            .await?
+            .and_then(ReaderId::new))
     }
 
     /// Seals a text of 1 to 4,096 bytes to the proven keys of a thread's parties. Send it within ten minutes.
@@ -153,16 +180,27 @@ impl<'a> Mailbox<'a> {
                 others.push(other);
             }
             Thread::Order(id) => {
-                let Order { buyer, merchant, .. } = self.chain.mall_order(id).await?.order;
+                let Order {
+                    buyer, merchant, ..
+                } = self.chain.mall_order(id).await?.order;
                 let of_shop = self
                     .chain
                     .latest_entry(&SHOPS, &merchant)
                     .await?
                     .and_then(|shop| ReaderId::new(shop.terms.address_key));
                 header.order = id;
-                [header.from, header.to] =
-                    if author == buyer { [buyer, merchant] } else { [merchant, buyer] };
-                others.extend(of_shop.is_none().then_some(merchant).into_iter().chain([buyer]));
+                [header.from, header.to] = if author == buyer {
+                    [buyer, merchant]
+                } else {
+                    [merchant, buyer]
+                };
+                others.extend(
+                    of_shop
+                        .is_none()
+                        .then_some(merchant)
+                        .into_iter()
+                        .chain([buyer]),
+                );
                 readers.extend(of_shop);
             }
         }
@@ -177,27 +215,39 @@ impl<'a> Mailbox<'a> {
 
     /// Stores a message durably for both parties.
     pub async fn send(&self, envelope: &Envelope) -> Result<()> {
-        self.call(Call::Send(envelope.clone())).await.map_err(|failed| match failed.is_temporary() {
-            true => error(
-                &failed.code,
-                format!("{failed}; the message may have arrived"),
-                "read the thread before you send it again",
-            ),
-            false => failed,
-        })
+        self.call(Call::Send(envelope.clone()))
+            .await
+            .map_err(|failed| match failed.is_temporary() {
+                true => error(
+                    &failed.code,
+                    format!("{failed}; the message may have arrived"),
+                    "read the thread before you send it again",
+                ),
+                false => failed,
+            })
     }
 
     async fn page(&self, thread: Option<Thread>, after: Option<String>) -> Result<Page> {
-        let mut page: Page = self.call(Call::List { account: self.account, thread, after }).await?;
+        let mut page: Page = self
+            .call(Call::List {
+                account: self.account,
+                thread,
+                after,
+            })
+            .await?;
         // The service must not move a message into another thread, least of all into one that is being disclosed.
-        page.envelopes.retain(|Envelope { header, .. }| match thread {
-            Some(Thread::Order(id)) => header.order == id,
-            Some(Thread::With(other)) => header.order == 0 && [header.from, header.to].contains(&other),
-            None => true,
-        });
+        page.envelopes
+            .retain(|Envelope { header, .. }| match thread {
+                Some(Thread::Order(id)) => header.order == id,
+                Some(Thread::With(other)) => {
+                    header.order == 0 && [header.from, header.to].contains(&other)
+                }
+                None => true,
+            });
         page.envelopes.retain(|one| {
             one.is_valid()
-                && (one.header.order > 0 || [one.header.from, one.header.to].contains(&self.account))
+                && (one.header.order > 0
+                    || [one.header.from, one.header.to].contains(&self.account))
         });
         Ok(page)
     }
@@ -208,7 +258,14 @@ impl<'a> Mailbox<'a> {
         let mut signers = BTreeMap::new();
         let mut letters = Vec::<Letter>::new();
         for envelope in envelopes {
-            let Header { from, to, author, order, sent_ms, .. } = envelope.header;
+            let Header {
+                from,
+                to,
+                author,
+                order,
+                sent_ms,
+                ..
+            } = envelope.header;
             let id = envelope.id();
             let signer = (from, author, envelope.key.0);
             let is_verified = match signers.get(&signer) {
@@ -223,7 +280,8 @@ impl<'a> Mailbox<'a> {
                 }
             };
             signers.insert(signer, is_verified);
-            let is_verified = is_verified && envelope.header.chain.0 == self.chain.genesis().id().0.0;
+            let is_verified =
+                is_verified && envelope.header.chain.0 == self.chain.genesis().id().0.0;
             // An arbiter can get a message from both parties.
             let text = letters
                 .pop_if(|last| last.id == id)
@@ -252,8 +310,15 @@ impl<'a> Mailbox<'a> {
         for _ in 0..MAX_PAGES {
             let Page { envelopes, next } = self.page(Some(Thread::Order(order)), after).await?;
             for envelope in envelopes {
-                let Some(envelope) = envelope.resealed(&self.keys, reader) else { continue };
-                self.call::<()>(Call::Disclose { account: self.account, arbiter, envelope }).await?;
+                let Some(envelope) = envelope.resealed(&self.keys, reader) else {
+                    continue;
+                };
+                self.call::<()>(Call::Disclose {
+                    account: self.account,
+                    arbiter,
+                    envelope,
+                })
+                .await?;
                 count += 1;
             }
             let Some(next) = next else { break };
@@ -279,7 +344,11 @@ impl<'a> Mailbox<'a> {
 
     /// Stores a delivery address for a shop. Do this before placing its order.
     pub async fn put_address(&self, merchant: AccountId, address: &AddressFile) -> Result<()> {
-        self.call(Call::PutAddress { merchant, data: address.bytes().into() }).await
+        self.call(Call::PutAddress {
+            merchant,
+            data: address.bytes().into(),
+        })
+        .await
     }
 
     /// Returns the sealed address that an order cites, unless it is deleted.
@@ -288,7 +357,8 @@ impl<'a> Mailbox<'a> {
         let file = sealed
             .zip(order.delivery.as_ref())
             .map(|(sealed, cited)| AddressFile::cited(order.buyer, cited, sealed.0));
-        file.transpose().map_err(|why| error("corrupt", why, "reject the order"))
+        file.transpose()
+            .map_err(|why| error("corrupt", why, "reject the order"))
     }
 
     /// Deletes the address of an order that is shipped or finished. Returns false if it was not stored.

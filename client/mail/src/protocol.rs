@@ -56,13 +56,24 @@ pub enum Call {
     /// Stores a message for its sender and its recipient.
     Send(Envelope),
     /// Returns up to 50 messages, newest first, of one thread or of all.
-    List { account: AccountId, thread: Option<Thread>, after: Option<String> },
+    List {
+        account: AccountId,
+        thread: Option<Thread>,
+        after: Option<String>,
+    },
     /// Stores a message of a disputed order for an arbiter.
-    Disclose { account: AccountId, arbiter: AccountId, envelope: Envelope },
+    Disclose {
+        account: AccountId,
+        arbiter: AccountId,
+        envelope: Envelope,
+    },
     /// Returns the caller's contacts.
     Contacts,
     /// Follows or blocks an account.
-    Relate { other: AccountId, relation: Relation },
+    Relate {
+        other: AccountId,
+        relation: Relation,
+    },
     /// Returns up to 1,000 of the caller's followers.
     Followers { after: Option<AccountId> },
     /// Stores the caller's sealed delivery address for a shop, before the order.

@@ -39,9 +39,13 @@ impl FromStr for ServiceUrl {
         let rule = "write the explorer's URL, with https://, or with http:// on loopback";
         let url = Url::parse(text.trim()).map_err(|_| rule)?;
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local =
-            host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        let http = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none());
+        let is_local = host == "localhost"
+            || host
+                .parse::<std::net::IpAddr>()
+                .is_ok_and(|ip| ip.is_loopback());
+        let http = reqwest::Client::builder()
+            .timeout(TIMEOUT)
+            .redirect(reqwest::redirect::Policy::none());
         let http = match url.scheme() {
             "http" if is_local => http.no_proxy().tls_certs_only([]),
             "https" => http,
@@ -56,16 +60,25 @@ impl FromStr for ServiceUrl {
 
 impl ServiceUrl {
     fn unreachable(&self, why: &dyn std::error::Error) -> MailError {
-        let cause = std::iter::successors(Some(why), |why| why.source()).last().unwrap_or(why);
+        let cause = std::iter::successors(Some(why), |why| why.source())
+            .last()
+            .unwrap_or(why);
         let hint = "check the URL, and that the explorer runs; for a private certificate authority, set SSL_CERT_FILE";
-        error("unreachable", format!("no valid response from {}: {cause}", self.origin), hint)
+        error(
+            "unreachable",
+            format!("no valid response from {}: {cause}", self.origin),
+            hint,
+        )
     }
 
     async fn fetch<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
         let mut response = request.send().await.map_err(|why| self.unreachable(&why))?;
         let mut body = Vec::new();
         while body.len() <= MAX_RESPONSE
-            && let Some(part) = response.chunk().await.map_err(|why| self.unreachable(&why))?
+            && let Some(part) = response
+                .chunk()
+                .await
+                .map_err(|why| self.unreachable(&why))?
         {
             body.extend(part);
         }
@@ -87,7 +100,11 @@ impl ServiceUrl {
     ///
     /// `unreachable`, or `not_found` if there is no such product.
     pub async fn bought_together(&self, product: u32) -> Result<Vec<u32>> {
-        self.fetch(self.http.get(format!("{}/app/together/{product}", self.origin))).await
+        self.fetch(
+            self.http
+                .get(format!("{}/app/together/{product}", self.origin)),
+        )
+        .await
     }
 
     /// Asks the service whether it can store messages.
@@ -96,11 +113,13 @@ impl ServiceUrl {
     ///
     /// `unreachable`, `no_mailbox`, or as [`MailService::check`](crate::MailService::check).
     pub async fn check(&self) -> Result<()> {
-        self.fetch(self.http.get(format!("{}/app/mail", self.origin))).await
+        self.fetch(self.http.get(format!("{}/app/mail", self.origin)))
+            .await
     }
 
     pub(crate) async fn config(&self) -> Result<Config> {
-        self.fetch(self.http.get(format!("{}/app/config", self.origin))).await
+        self.fetch(self.http.get(format!("{}/app/config", self.origin)))
+            .await
     }
 
     /// Returns a session's token.
@@ -110,8 +129,13 @@ impl ServiceUrl {
         let form = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("ticket", &config.ticket), ("response", &response)])
             .finish();
-        let session: Value =
-            self.fetch(self.http.post(format!("{}/app/session", self.origin)).body(form)).await?;
+        let session: Value = self
+            .fetch(
+                self.http
+                    .post(format!("{}/app/session", self.origin))
+                    .body(form),
+            )
+            .await?;
         Ok(session["token"].as_str().unwrap_or_default().into())
     }
 
@@ -132,6 +156,14 @@ impl ServiceUrl {
 ///
 /// Returns what to write instead.
 pub fn parse_invitation(text: &str) -> std::result::Result<AccountId, &'static str> {
-    let address = text.split_once("by=").map_or(text, |(_, rest)| rest).split('&').next().unwrap_or_default();
-    address.trim().parse().map_err(|_| "write the whole invitation link, or its sender's address")
+    let address = text
+        .split_once("by=")
+        .map_or(text, |(_, rest)| rest)
+        .split('&')
+        .next()
+        .unwrap_or_default();
+    address
+        .trim()
+        .parse()
+        .map_err(|_| "write the whole invitation link, or its sender's address")
 }

@@ -48,8 +48,10 @@ impl Contacts {
     }
 
     pub(crate) fn set(&mut self, other: AccountId, relation: Relation) -> Result<()> {
-        for (list, meaning) in [(&mut self.following, Relation::Follow), (&mut self.blocked, Relation::Block)]
-        {
+        for (list, meaning) in [
+            (&mut self.following, Relation::Follow),
+            (&mut self.blocked, Relation::Block),
+        ] {
             list.remove(&other);
             list.extend((relation == meaning).then_some(other));
             if list.len() > MAX_CONTACTS {
@@ -66,9 +68,12 @@ impl Contacts {
         if !self.blocked.contains(sender) && (is_open || self.following.contains(sender)) {
             return Ok(());
         }
-        let hint =
-            "you can write to members, to your customers and to your followers, unless they have blocked you";
-        Err(error("not_accepted", "the recipient does not accept your messages", hint))
+        let hint = "you can write to members, to your customers and to your followers, unless they have blocked you";
+        Err(error(
+            "not_accepted",
+            "the recipient does not accept your messages",
+            hint,
+        ))
     }
 }
 
@@ -86,7 +91,10 @@ mod tests {
             (Relation::Neutral, [false, true]),
         ] {
             contacts.set(sender, relation).unwrap();
-            assert_eq!([false, true].map(|is_open| contacts.admit(&sender, is_open).is_ok()), admitted);
+            assert_eq!(
+                [false, true].map(|is_open| contacts.admit(&sender, is_open).is_ok()),
+                admitted
+            );
         }
     }
 
@@ -94,6 +102,9 @@ mod tests {
     fn a_quota_restarts_each_day_and_survives_wrong_clocks() {
         let mut usage = Usage::default();
         let results = [5, 5, 5, 6, 5, 6, 900, 7, 7].map(|day| usage.spend(day * DAY_MS, 2).is_ok());
-        assert_eq!(results, [true, true, false, true, true, false, true, true, true]);
+        assert_eq!(
+            results,
+            [true, true, false, true, true, false, true, true, true]
+        );
     }
 }

@@ -7,7 +7,9 @@ use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, Semaphore};
 use wmall_base::clock::now_ms;
-use wmall_chain_runtime::mall::{Delivery, FileHash, Order, OrderState, Query, ShopCustomer, WholeOrder};
+use wmall_chain_runtime::mall::{
+    Delivery, FileHash, Order, OrderState, Query, ShopCustomer, WholeOrder,
+};
 use wmall_chain_runtime::members::{Member, Offices, Role, Status};
 use wmall_chain_runtime::private::READERS;
 use wmall_client::{AddressFile, ChainClient, Client};
@@ -37,7 +39,11 @@ pub struct MailService {
 }
 
 fn denied(reason: &str) -> MailError {
-    error("denied", reason, "staff can use only the threads of their shop's orders; check the key")
+    error(
+        "denied",
+        reason,
+        "staff can use only the threads of their shop's orders; check the key",
+    )
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
@@ -48,7 +54,9 @@ async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
             "try again, or tell its operator",
         )
     };
-    tokio::time::timeout(CALL_TIMEOUT, work).await.map_err(late)?
+    tokio::time::timeout(CALL_TIMEOUT, work)
+        .await
+        .map_err(late)?
 }
 
 impl MailService {
@@ -69,7 +77,10 @@ impl MailService {
     /// `bad_config`, `unavailable` or `timeout`.
     pub async fn check(&self) -> Result<()> {
         let mut health = self.health.lock().await;
-        if let Some((_, result)) = health.as_ref().filter(|(since, _)| since.elapsed() < PROBE_INTERVAL) {
+        if let Some((_, result)) = health
+            .as_ref()
+            .filter(|(since, _)| since.elapsed() < PROBE_INTERVAL)
+        {
             return result.clone();
         }
         let result = in_time(self.boxes.probe()).await;
@@ -109,7 +120,11 @@ impl MailService {
     async fn dispatch(&self, caller: AccountId, call: Call) -> Result<Value> {
         Ok(match call {
             Call::Send(envelope) => json!(self.send(caller, &envelope).await?),
-            Call::List { account, thread, after } => {
+            Call::List {
+                account,
+                thread,
+                after,
+            } => {
                 self.check_acts_for(caller, account, thread).await?;
                 let folder = match thread {
                     Some(thread) => Folder::Thread(thread),
@@ -118,27 +133,46 @@ impl MailService {
                 };
                 json!(self.boxes.list(&account, folder, after).await?)
             }
-            Call::Disclose { account, arbiter, envelope } => {
-                self.check_acts_for(caller, account, Some(Thread::Order(envelope.header.order))).await?;
+            Call::Disclose {
+                account,
+                arbiter,
+                envelope,
+            } => {
+                self.check_acts_for(caller, account, Some(Thread::Order(envelope.header.order)))
+                    .await?;
                 json!(self.disclose(caller, account, arbiter, &envelope).await?)
             }
             Call::Contacts => json!(self.boxes.contacts(&caller).await?),
             Call::Relate { other, relation } => {
                 // Contacts have their own counter, so that an account can always block.
-                self.boxes.spend(format!("{caller}-contacts"), self.quota(caller).await?).await?;
+                self.boxes
+                    .spend(format!("{caller}-contacts"), self.quota(caller).await?)
+                    .await?;
                 json!(self.boxes.relate(&caller, other, relation).await?)
             }
             Call::Followers { after } => json!(self.boxes.followers(&caller, after).await?),
-            Call::PutAddress { merchant, data } => json!(self.put_address(caller, merchant, data).await?),
+            Call::PutAddress { merchant, data } => {
+                json!(self.put_address(caller, merchant, data).await?)
+            }
             Call::Address { order } => {
-                let file = self.boxes.store.sealed_address(&self.order(caller, order).await?).await?;
+                let file = self
+                    .boxes
+                    .store
+                    .sealed_address(&self.order(caller, order).await?)
+                    .await?;
                 json!(file.map(|file| Sealed(file.bytes().into())))
             }
             Call::ForgetAddress { order } => match self.order(caller, order).await? {
                 order if order.awaits_shipping() => {
-                    return Err(invalid("the order is not shipped, so the shop still needs its address"));
+                    return Err(invalid(
+                        "the order is not shipped, so the shop still needs its address",
+                    ));
                 }
-                Order { buyer, delivery: Some(delivery), .. } => {
+                Order {
+                    buyer,
+                    delivery: Some(delivery),
+                    ..
+                } => {
                     json!(self.boxes.store.delete_address(&buyer, &delivery).await?)
                 }
                 _ => json!(false),
@@ -147,14 +181,20 @@ impl MailService {
     }
 
     async fn member(&self, account: AccountId) -> Result<Option<Member>> {
-        Ok(self.chain.query_as("members", json!({ "member": account })).await?)
+        Ok(self
+            .chain
+            .query_as("members", json!({ "member": account }))
+            .await?)
     }
 
     async fn acts_for(&self, caller: AccountId, account: AccountId) -> Result<bool> {
         if caller == account {
             return Ok(true);
         }
-        let offices: Offices = self.chain.query_as("members", json!({ "offices": caller })).await?;
+        let offices: Offices = self
+            .chain
+            .query_as("members", json!({ "offices": caller }))
+            .await?;
         Ok(offices.merchants.contains(&account))
     }
 
@@ -170,7 +210,8 @@ impl MailService {
                     Some(Thread::Order(id)) => self.order(caller, id).await?.merchant == account,
                     other => other.is_none(),
                 };
-        may.then_some(()).ok_or_else(|| denied("this key does not act for the account in this thread"))
+        may.then_some(())
+            .ok_or_else(|| denied("this key does not act for the account in this thread"))
     }
 
     /// Returns an order of which the caller is the buyer, the merchant or the merchant's staff.
@@ -181,18 +222,25 @@ impl MailService {
             {
                 Ok(order)
             }
-            _ => {
-                Err(error("not_found", "you have no order with this number", "check the number and the key"))
-            }
+            _ => Err(error(
+                "not_found",
+                "you have no order with this number",
+                "check the number and the key",
+            )),
         }
     }
 
     /// Returns an account's daily quota. A new key has none, because registering a reader key needs a fee or an allowance.
     async fn quota(&self, account: AccountId) -> Result<u32> {
         match self.member(account).await? {
-            Some(Member { status: Status::Active, .. }) => Ok(MEMBER_QUOTA),
+            Some(Member {
+                status: Status::Active,
+                ..
+            }) => Ok(MEMBER_QUOTA),
             Some(_) => Ok(ACCOUNT_QUOTA),
-            None if self.chain.table_entry(&READERS, &account).await?.is_some() => Ok(ACCOUNT_QUOTA),
+            None if self.chain.table_entry(&READERS, &account).await?.is_some() => {
+                Ok(ACCOUNT_QUOTA)
+            }
             None => Err(error(
                 "not_registered",
                 "your account has not turned messages on",
@@ -202,14 +250,27 @@ impl MailService {
     }
 
     async fn send(&self, caller: AccountId, envelope: &Envelope) -> Result<()> {
-        let Header { chain, from, to, author, order, sent_ms } = envelope.header;
+        let Header {
+            chain,
+            from,
+            to,
+            author,
+            order,
+            sent_ms,
+        } = envelope.header;
         if !envelope.is_valid() || chain.0 != self.chain.genesis().id().0.0 || from == to {
-            return Err(invalid("the message is malformed, for another chain, or to its own sender"));
+            return Err(invalid(
+                "the message is malformed, for another chain, or to its own sender",
+            ));
         }
         if author != caller || !self.chain.signs_for(&envelope.key.0, &author).await? {
             return Err(denied("the message is not signed by the caller"));
         }
-        let order = if order == 0 { None } else { Some(self.order(caller, order).await?) };
+        let order = if order == 0 {
+            None
+        } else {
+            Some(self.order(caller, order).await?)
+        };
         let is_own = order.as_ref().map_or(from == caller, |order| {
             [from, to]
                 == if caller == order.buyer {
@@ -219,23 +280,40 @@ impl MailService {
                 }
         });
         if !is_own {
-            return Err(denied("the sender or the recipient does not belong to this thread"));
+            return Err(denied(
+                "the sender or the recipient does not belong to this thread",
+            ));
         }
         let copies = |owner: AccountId, other: AccountId| {
-            let thread = order.as_ref().map_or(Thread::With(other), |order| Thread::Order(order.id));
-            let of_staff = order.as_ref().filter(|order| order.merchant == owner).map(|_| Folder::Shop);
-            let folders = [Folder::All, Folder::Thread(thread)].into_iter().chain(of_staff);
+            let thread = order
+                .as_ref()
+                .map_or(Thread::With(other), |order| Thread::Order(order.id));
+            let of_staff = order
+                .as_ref()
+                .filter(|order| order.merchant == owner)
+                .map(|_| Folder::Shop);
+            let folders = [Folder::All, Folder::Thread(thread)]
+                .into_iter()
+                .chain(of_staff);
             Vec::from_iter(folders.map(|folder| folder.name(&owner, envelope)))
         };
         let received = copies(to, from);
         let sent = copies(from, to);
-        let exist = try_join_all(received.iter().chain(&sent).map(|name| self.boxes.has(name))).await?;
+        let exist = try_join_all(
+            received
+                .iter()
+                .chain(&sent)
+                .map(|name| self.boxes.has(name)),
+        )
+        .await?;
         if !exist.contains(&false) {
             return Ok(());
         }
         // This also keeps a sender from renewing the copies of a message as they expire.
         if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
-            return Err(invalid("the message's time is more than ten minutes off; seal it again"));
+            return Err(invalid(
+                "the message's time is more than ten minutes off; seal it again",
+            ));
         }
         // Any copy shows that an earlier attempt was admitted.
         if !exist.contains(&true) {
@@ -243,8 +321,12 @@ impl MailService {
         }
         // The sender must not see a message that the recipient lacks.
         for names in [received, sent] {
-            try_join_all(names.iter().map(|name| self.boxes.write(name, envelope, Condition::Absent)))
-                .await?;
+            try_join_all(
+                names
+                    .iter()
+                    .map(|name| self.boxes.write(name, envelope, Condition::Absent)),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -257,7 +339,12 @@ impl MailService {
             self.boxes.contacts(&to),
             self.boxes.contacts(&from)
         )?;
-        if !has_order && self.member(from).await?.is_some_and(|member| member.status != Status::Active) {
+        if !has_order
+            && self
+                .member(from)
+                .await?
+                .is_some_and(|member| member.status != Status::Active)
+        {
             return Err(error(
                 "denied",
                 "a suspended or revoked member can write only about orders",
@@ -282,22 +369,36 @@ impl MailService {
     }
 
     async fn is_open(&self, from: AccountId, to: AccountId) -> Result<bool> {
-        let customer = Query::Customer { merchant: from, buyer: to };
+        let customer = Query::Customer {
+            merchant: from,
+            buyer: to,
+        };
         Ok(self.member(to).await?.is_some()
-            || self.chain.mall::<Option<ShopCustomer>>(customer).await?.is_some()
+            || self
+                .chain
+                .mall::<Option<ShopCustomer>>(customer)
+                .await?
+                .is_some()
             || self.is_arbiter(from).await? && self.has_dispute(to).await?)
     }
 
     async fn is_arbiter(&self, account: AccountId) -> Result<bool> {
-        Ok(self
-            .member(account)
-            .await?
-            .is_some_and(|member| member.roles.contains(&Role::Arbiter) && member.status == Status::Active))
+        Ok(self.member(account).await?.is_some_and(|member| {
+            member.roles.contains(&Role::Arbiter) && member.status == Status::Active
+        }))
     }
 
     async fn has_dispute(&self, buyer: AccountId) -> Result<bool> {
-        let newest: Vec<Order> = self.chain.mall(Query::Purchases { buyer, before: None }).await?;
-        Ok(newest.iter().any(|order| order.state == OrderState::Disputed))
+        let newest: Vec<Order> = self
+            .chain
+            .mall(Query::Purchases {
+                buyer,
+                before: None,
+            })
+            .await?;
+        Ok(newest
+            .iter()
+            .any(|order| order.state == OrderState::Disputed))
     }
 
     /// Each caller's disclosure has its own name, so nobody can replace what another has disclosed.
@@ -320,16 +421,27 @@ impl MailService {
         if !envelope.is_valid() || !self.boxes.has(&thread.name(&party, envelope)).await? {
             return Err(invalid("this message is not in the order's thread"));
         }
-        self.boxes.spend(format!("{party}-disclosures"), MEMBER_QUOTA).await?;
+        self.boxes
+            .spend(format!("{party}-disclosures"), MEMBER_QUOTA)
+            .await?;
         for folder in [thread, Folder::All] {
             self.boxes
-                .write(&folder.disclosed_name(&arbiter, envelope, caller), envelope, Condition::None)
+                .write(
+                    &folder.disclosed_name(&arbiter, envelope, caller),
+                    envelope,
+                    Condition::None,
+                )
                 .await?;
         }
         Ok(())
     }
 
-    async fn put_address(&self, buyer: AccountId, merchant: AccountId, data: Vec<u8>) -> Result<()> {
+    async fn put_address(
+        &self,
+        buyer: AccountId,
+        merchant: AccountId,
+        data: Vec<u8>,
+    ) -> Result<()> {
         let shop = self.chain.shop(&merchant).await?;
         let bucket = shop.terms.address_bucket;
         if !shop.is_open || bucket == self.boxes.bucket.as_str() {
@@ -337,12 +449,19 @@ impl MailService {
                 "the shop is closed, or needs a bucket for addresses other than the mailbox's",
             ));
         }
-        let delivery = Delivery { bucket, digest: FileHash(blake3::hash(&data).into()) };
+        let delivery = Delivery {
+            bucket,
+            digest: FileHash(blake3::hash(&data).into()),
+        };
         let file = AddressFile::cited(buyer, &delivery, data).map_err(invalid)?;
         if self.chain.holdings(&buyer).await?.0.is_empty() {
             self.quota(buyer).await?;
         }
-        match self.boxes.spend(format!("{buyer}-addresses"), ACCOUNT_QUOTA).await {
+        match self
+            .boxes
+            .spend(format!("{buyer}-addresses"), ACCOUNT_QUOTA)
+            .await
+        {
             // A full mailbox must not stop orders.
             Err(failed) if failed.code != "bad_config" => Err(failed),
             _ => Ok(self.boxes.store.put_address(&file).await?),

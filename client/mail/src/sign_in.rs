@@ -24,11 +24,22 @@ pub fn sign_challenge<'a>(
 ) -> Option<(&'a str, String)> {
     let challenge = challenge.trim();
     let (url, nonce) = challenge.split_once(MARK)?;
-    let is_valid =
-        url.starts_with("http") && nonce.len() == 32 && challenge.bytes().all(|byte| byte.is_ascii_graphic());
+    let is_valid = url.starts_with("http")
+        && nonce.len() == 32
+        && challenge.bytes().all(|byte| byte.is_ascii_graphic());
     let signature = key.signer().sign(&signed(challenge, account));
-    let [first, second] = [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
-    is_valid.then(|| (url, format!("{}.{}.{first}.{second}", account.address(), Hex(key.public()))))
+    let [first, second] =
+        [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
+    is_valid.then(|| {
+        (
+            url,
+            format!(
+                "{}.{}.{first}.{second}",
+                account.address(),
+                Hex(key.public())
+            ),
+        )
+    })
 }
 
 /// Returns the account and the key of a valid response. The caller must check that the key belongs to the account.
@@ -38,7 +49,14 @@ pub fn check_response(challenge: &str, response: &str) -> Option<(AccountId, Pub
         .split('.')
         .map(|part| part.parse::<Hex>().ok().map(|part| part.0))
         .collect::<Option<Vec<_>>>()?;
-    let [account, key, first, second] = parts[..] else { return None };
-    let (account, signature) = (AccountId(account), [first, second].concat().try_into().ok()?);
-    Zip215.check(&key, &signed(challenge, &account), &signature).then_some((account, key))
+    let [account, key, first, second] = parts[..] else {
+        return None;
+    };
+    let (account, signature) = (
+        AccountId(account),
+        [first, second].concat().try_into().ok()?,
+    );
+    Zip215
+        .check(&key, &signed(challenge, &account), &signature)
+        .then_some((account, key))
 }

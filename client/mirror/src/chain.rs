@@ -34,12 +34,21 @@ struct File<'a> {
 
 impl File<'_> {
     async fn read(&self) -> Result<Vec<u8>> {
-        let Some(object) =
-            self.side.describe(&self.name).await?.filter(|object| object.size <= MAX_CERTIFICATE_BYTES)
+        let Some(object) = self
+            .side
+            .describe(&self.name)
+            .await?
+            .filter(|object| object.size <= MAX_CERTIFICATE_BYTES)
         else {
             return Ok(Vec::new());
         };
-        Ok(self.side.read(&self.name, &object).await?.try_collect::<Vec<_>>().await?.concat())
+        Ok(self
+            .side
+            .read(&self.name, &object)
+            .await?
+            .try_collect::<Vec<_>>()
+            .await?
+            .concat())
     }
 }
 
@@ -58,12 +67,16 @@ async fn last_complete(files: &[File<'_>]) -> Result<Option<u64>> {
         }
     }
     for height in reached.into_iter().rev() {
-        let Ok(SegmentProof { checkpoint: CertifiedCheckpoint { checkpoint, .. }, .. }) =
-            decode(&proofs[&height].read().await?)
+        let Ok(SegmentProof {
+            checkpoint: CertifiedCheckpoint { checkpoint, .. },
+            ..
+        }) = decode(&proofs[&height].read().await?)
         else {
             continue;
         };
-        if checkpoint.sequence.0 == height && (0..checkpoint.epoch.0).all(|epoch| epochs.contains(&epoch)) {
+        if checkpoint.sequence.0 == height
+            && (0..checkpoint.epoch.0).all(|epoch| epochs.contains(&epoch))
+        {
             return Ok(Some(height));
         }
     }
@@ -81,7 +94,11 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
         side.settings().await?;
         let mut listing = side.list();
         while let Some(listed) = listing.try_next().await? {
-            files.extend(listed.name.parse().map(|parsed| File { side, name: listed.name, parsed }));
+            files.extend(listed.name.parse().map(|parsed| File {
+                side,
+                name: listed.name,
+                parsed,
+            }));
         }
     }
     let none = || {
@@ -96,9 +113,8 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
     let mut excluded = BTreeSet::new();
     for file in files {
         let height = match file.parsed.kind {
-            Kind::Epoch => {
-                decode::<CertifiedCheckpoint>(&file.read().await?).map_or(0, |end| end.checkpoint.sequence.0)
-            }
+            Kind::Epoch => decode::<CertifiedCheckpoint>(&file.read().await?)
+                .map_or(0, |end| end.checkpoint.sequence.0),
             _ => file.parsed.last.0,
         };
         highest = highest.max(height);
@@ -106,6 +122,8 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
             excluded.insert(file.name);
         }
     }
-    mirrors.iter_mut().for_each(|mirror| mirror.excluded.clone_from(&excluded));
+    mirrors
+        .iter_mut()
+        .for_each(|mirror| mirror.excluded.clone_from(&excluded));
     Ok(ChainExtent { complete, highest })
 }

@@ -25,12 +25,19 @@ fn versions(source: &Listed, copy: &str) -> Vec<u8> {
 impl Index {
     /// Opens the index of the mirror `name`, unless the cache cannot be written or another process uses the index.
     pub(crate) fn open(cache: &Path, name: &str) -> Option<Self> {
-        let directory = cache.join(format!("mirror-{:.16}", blake3::hash(name.as_bytes()).to_hex()));
+        let directory = cache.join(format!(
+            "mirror-{:.16}",
+            blake3::hash(name.as_bytes()).to_hex()
+        ));
         std::fs::create_dir_all(&directory).ok()?;
         let lock = FolderLock::acquire(&directory).ok()?;
         let path = directory.join("index");
-        let store = SledStore::open_trusted(&path).or_else(|| SledStore::create_anew(&path).ok())?;
-        Some(Self { store: Buffered::new(store), _lock: lock })
+        let store =
+            SledStore::open_trusted(&path).or_else(|| SledStore::create_anew(&path).ok())?;
+        Some(Self {
+            store: Buffered::new(store),
+            _lock: lock,
+        })
     }
 
     pub(crate) fn matches(&self, source: &Listed, copy: &str) -> bool {
@@ -38,7 +45,10 @@ impl Index {
     }
 
     pub(crate) fn add(&self, source: &Listed, copy: &str) {
-        let _ = self.store.apply_owned(Changes::from([(digest(&source.name), Some(versions(source, copy)))]));
+        let _ = self.store.apply_owned(Changes::from([(
+            digest(&source.name),
+            Some(versions(source, copy)),
+        )]));
     }
 
     pub(crate) fn flush(&self) {

@@ -14,21 +14,30 @@ pub(crate) enum Entry {
     Surplus(String),
 }
 
-pub(crate) fn paired(listings: [BoxStream<'_, Result<Listed>>; 2]) -> impl Stream<Item = Result<Entry>> {
-    stream::try_unfold(listings.map(|listing| (listing.fuse(), None::<Listed>)), |mut sides| async {
-        for (listing, head) in &mut sides {
-            if head.is_none() {
-                *head = listing.try_next().await?;
+pub(crate) fn paired(
+    listings: [BoxStream<'_, Result<Listed>>; 2],
+) -> impl Stream<Item = Result<Entry>> {
+    stream::try_unfold(
+        listings.map(|listing| (listing.fuse(), None::<Listed>)),
+        |mut sides| async {
+            for (listing, head) in &mut sides {
+                if head.is_none() {
+                    *head = listing.try_next().await?;
+                }
             }
-        }
-        let [(_, source), (_, copy)] = &mut sides;
-        let entry = match source.take_if(|source| copy.as_ref().is_none_or(|copy| source.name <= copy.name)) {
-            Some(source) => {
-                let version = copy.take_if(|copy| copy.name == source.name).map(|copy| copy.version);
-                Some(Entry::Source(source, version))
-            }
-            None => copy.take().map(|copy| Entry::Surplus(copy.name)),
-        };
-        Ok(entry.map(|entry| (entry, sides)))
-    })
+            let [(_, source), (_, copy)] = &mut sides;
+            let entry = match source
+                .take_if(|source| copy.as_ref().is_none_or(|copy| source.name <= copy.name))
+            {
+                Some(source) => {
+                    let version = copy
+                        .take_if(|copy| copy.name == source.name)
+                        .map(|copy| copy.version);
+                    Some(Entry::Source(source, version))
+                }
+                None => copy.take().map(|copy| Entry::Surplus(copy.name)),
+            };
+            Ok(entry.map(|entry| (entry, sides)))
+        },
+    )
 }

@@ -89,7 +89,8 @@ pub(crate) async fn cid_of(mut content: Content<'_>, chunk_size: u32) -> Result<
     while let Some(mut bytes) = content.try_next().await? {
         size += bytes.len() as u64;
         while !bytes.is_empty() {
-            hasher.update(&bytes.split_to(bytes.len().min((chunk_bytes - hasher.count()) as usize)));
+            hasher
+                .update(&bytes.split_to(bytes.len().min((chunk_bytes - hasher.count()) as usize)));
             if hasher.count() == chunk_bytes {
                 chunks.push(ChunkId(std::mem::take(&mut hasher).finalize().into()));
             }

@@ -93,7 +93,11 @@ impl std::ops::AddAssign for MirrorSummary {
 impl MirrorSummary {
     fn fail(&mut self, name: String, why: &ClientError) {
         self.failed += 1;
-        self.failures.push(FailedObject { name, code: why.code(), reason: why.to_string() });
+        self.failures.push(FailedObject {
+            name,
+            code: why.code(),
+            reason: why.to_string(),
+        });
         self.failures.truncate(MAX_LISTED_FAILURES);
     }
 }
@@ -133,7 +137,9 @@ impl Mirror {
                 "name its bucket without s3://",
             ));
         }
-        if source.label.starts_with(&destination.label) || destination.label.starts_with(&source.label) {
+        if source.label.starts_with(&destination.label)
+            || destination.label.starts_with(&source.label)
+        {
             return Err(error(
                 ErrorCode::BadRequest,
                 "the source and the destination overlap",
@@ -141,8 +147,11 @@ impl Mirror {
             ));
         }
         let name = format!("from {} to {}", source.label, destination.label);
-        let index =
-            options.cache.as_ref().filter(|_| !options.verify).and_then(|cache| Index::open(cache, &name));
+        let index = options
+            .cache
+            .as_ref()
+            .filter(|_| !options.verify)
+            .and_then(|cache| Index::open(cache, &name));
         Ok(Self {
             excluded: BTreeSet::new(),
             source,
@@ -177,7 +186,11 @@ impl Mirror {
                 .try_buffer_unordered(CONCURRENT)
         );
         while let Some((name, outcome)) = outcomes.try_next().await? {
-            failures_in_a_row = if outcome.is_ok() { 0 } else { failures_in_a_row + 1 };
+            failures_in_a_row = if outcome.is_ok() {
+                0
+            } else {
+                failures_in_a_row + 1
+            };
             match outcome {
                 Ok(Outcome::Copied(bytes)) => {
                     summary.copied += 1;
@@ -218,12 +231,16 @@ impl Mirror {
         if self.options.dry_run {
             Ok(())
         } else {
-            self.destination.prepare(&settings, self.options.pool.as_ref()).await
+            self.destination
+                .prepare(&settings, self.options.pool.as_ref())
+                .await
         }
     }
 
     async fn report(&self, completed_in: Option<Duration>) -> Result<()> {
-        let Some(max_lag) = self.options.max_lag.filter(|_| !self.options.dry_run) else { return Ok(()) };
+        let Some(max_lag) = self.options.max_lag.filter(|_| !self.options.dry_run) else {
+            return Ok(());
+        };
         let report = MirrorReport {
             max_lag_ms: max_lag.as_millis() as u64,
             completed_in_ms: completed_in.map(|time| time.as_millis() as u64),
@@ -237,7 +254,10 @@ impl Mirror {
 
     async fn handle(&self, entry: Entry) -> (String, Result<Outcome>) {
         match entry {
-            Entry::Source(listed, copy) => (listed.name.clone(), self.copy(&listed, copy.as_deref()).await),
+            Entry::Source(listed, copy) => (
+                listed.name.clone(),
+                self.copy(&listed, copy.as_deref()).await,
+            ),
             Entry::Surplus(name) => (name.clone(), self.confirm_surplus(&name).await),
         }
     }
@@ -250,9 +270,14 @@ impl Mirror {
             (Some(_), _) => Ok(Outcome::Surplus),
             (None, None) => Ok(Outcome::Kept),
             (None, Some(directory)) => {
-                let reason =
-                    format!("the destination contains another mirror in {directory}/, so nothing is removed");
-                Err(error(ErrorCode::Unsafe, reason, "give each bucket a prefix of its own"))
+                let reason = format!(
+                    "the destination contains another mirror in {directory}/, so nothing is removed"
+                );
+                Err(error(
+                    ErrorCode::Unsafe,
+                    reason,
+                    "give each bucket a prefix of its own",
+                ))
             }
         }
     }
@@ -266,7 +291,8 @@ impl Mirror {
         if name.is_empty() || self.excluded.contains(name) {
             return Ok(Outcome::Skipped);
         }
-        let (original, copy) = tokio::join!(self.source.describe(name), self.destination.describe(name));
+        let (original, copy) =
+            tokio::join!(self.source.describe(name), self.destination.describe(name));
         let original = match original? {
             Some(original) => original,
             None if listed.is_empty => return Ok(Outcome::Skipped),
@@ -287,14 +313,19 @@ impl Mirror {
             index.inspect(|(index, version)| index.add(listed, version));
             return Ok(Outcome::Unchanged);
         }
-        let _room = self.window.acquire_many(original.size.min(PART_BYTES) as u32).await;
+        let _room = self
+            .window
+            .acquire_many(original.size.min(PART_BYTES) as u32)
+            .await;
         if let Some(copy) = copy
             && self.has_same_content(name, &original, &copy).await?
         {
             return Ok(Outcome::Unchanged);
         }
         if !self.options.dry_run {
-            self.destination.write(name, &original, self.source.read(name, &original).await?).await?;
+            self.destination
+                .write(name, &original, self.source.read(name, &original).await?)
+                .await?;
         }
         Ok(Outcome::Copied(original.size))
     }
@@ -304,13 +335,24 @@ impl Mirror {
             Some(cid) => cid,
             None => cid_of(self.source.read(name, original).await?, original.chunk_size).await?,
         };
-        Ok(cid_of(self.destination.read(name, copy).await?, original.chunk_size).await? == expected)
+        Ok(cid_of(
+            self.destination.read(name, copy).await?,
+            original.chunk_size,
+        )
+        .await?
+            == expected)
     }
 
-    async fn remove(&self, surplus: Vec<String>, max: usize, summary: &mut MirrorSummary) -> Result<()> {
+    async fn remove(
+        &self,
+        surplus: Vec<String>,
+        max: usize,
+        summary: &mut MirrorSummary,
+    ) -> Result<()> {
         if surplus.len() > max {
-            let reason =
-                format!("the source lacks more than {max} objects of the destination, so none was removed");
+            let reason = format!(
+                "the source lacks more than {max} objects of the destination, so none was removed"
+            );
             return Err(error(
                 ErrorCode::Unsafe,
                 reason,
@@ -325,7 +367,11 @@ impl Mirror {
             ));
         }
         for name in surplus {
-            match if self.options.dry_run { Ok(()) } else { self.destination.remove(&name).await } {
+            match if self.options.dry_run {
+                Ok(())
+            } else {
+                self.destination.remove(&name).await
+            } {
                 Ok(()) => summary.removed += 1,
                 Err(why) => summary.fail(name, &why),
             }

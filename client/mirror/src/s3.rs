@@ -42,12 +42,14 @@ fn failed(why: object_store::Error) -> ClientError {
             ErrorCode::Denied,
             "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and the key's rights on the bucket",
         ),
-        E::NotFound { .. } => {
-            (ErrorCode::NotFound, "create the bucket on the S3 service, if it does not exist")
-        }
-        E::Precondition { .. } => {
-            (ErrorCode::PreconditionFailed, "the object changed while it was copied; run the mirror again")
-        }
+        E::NotFound { .. } => (
+            ErrorCode::NotFound,
+            "create the bucket on the S3 service, if it does not exist",
+        ),
+        E::Precondition { .. } => (
+            ErrorCode::PreconditionFailed,
+            "the object changed while it was copied; run the mirror again",
+        ),
         E::InvalidPath { .. } => (
             ErrorCode::BadRequest,
             "choose a prefix without `//`, control characters, and `.` or `..` as a directory",
@@ -98,17 +100,28 @@ impl S3Bucket {
             Key::ContainerCredentialsFullUri,
             Key::MetadataEndpoint,
         ];
-        if sources.iter().all(|key| builder.get_config_value(key).is_none()) {
-            return Err(error(ErrorCode::Denied, "there are no credentials for the S3 service", CREDENTIALS));
+        if sources
+            .iter()
+            .all(|key| builder.get_config_value(key).is_none())
+        {
+            return Err(error(
+                ErrorCode::Denied,
+                "there are no credentials for the S3 service",
+                CREDENTIALS,
+            ));
         }
-        let endpoint = [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
+        let endpoint = [Key::S3Endpoint, Key::Endpoint]
+            .iter()
+            .find_map(|key| builder.get_config_value(key));
         let is_plain = |text: &str| {
             !text.is_empty()
-                && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/[]".contains(&byte))
+                && text
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/[]".contains(&byte))
         };
-        let host = endpoint
-            .as_deref()
-            .map_or(Some("AWS"), |url| url.strip_prefix("https://").or(url.strip_prefix("http://")));
+        let host = endpoint.as_deref().map_or(Some("AWS"), |url| {
+            url.strip_prefix("https://").or(url.strip_prefix("http://"))
+        });
         let Some(host) = host.filter(|host| is_plain(host) && is_plain(bucket)) else {
             return Err(error(
                 ErrorCode::BadRequest,
@@ -128,7 +141,11 @@ impl S3Bucket {
                 retry_timeout: Duration::from_secs(60),
                 ..RetryConfig::default()
             });
-        Ok(Self { store: builder.build().map_err(failed)?, prefix, label })
+        Ok(Self {
+            store: builder.build().map_err(failed)?,
+            prefix,
+            label,
+        })
     }
 
     fn path(&self, key: &str) -> Result<Path> {
@@ -144,22 +161,30 @@ impl S3Bucket {
     }
 
     async fn write_own(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
-        self.store.put(&self.path(&format!("{OWN}/{name}"))?, bytes.into()).await.map(drop).map_err(failed)
+        self.store
+            .put(&self.path(&format!("{OWN}/{name}"))?, bytes.into())
+            .await
+            .map(drop)
+            .map_err(failed)
     }
 
     /// Returns `None` if no mirror has written to this prefix.
     pub(crate) async fn settings(&self) -> Result<Option<Settings>> {
         let stored = self.read_own(SETTINGS).await?;
-        stored.map(|bytes| decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS))).transpose()
+        stored
+            .map(|bytes| decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS)))
+            .transpose()
     }
 
     /// Returns the settings for a copy. An empty source is more likely a mistyped one.
     pub(crate) async fn source_settings(&self) -> Result<Settings> {
         match self.settings().await? {
             Some(settings) => Ok(settings),
-            None if self.list().try_next().await?.is_some() => {
-                Ok(Settings { name: String::new(), rules: Default::default(), keyring: None })
-            }
+            None if self.list().try_next().await?.is_some() => Ok(Settings {
+                name: String::new(),
+                rules: Default::default(),
+                keyring: None,
+            }),
             None => Err(error(
                 ErrorCode::NotFound,
                 format!("{} has no objects", self.label),
@@ -178,8 +203,13 @@ impl S3Bucket {
                 Err(object_store::Error::PermissionDenied { .. }) => None,
                 stored => found(stored)?,
             };
-            if stored.and_then(|bytes| decode_settings(&bytes)).is_some_and(|outer| outer.name != bucket) {
-                let hint = format!("choose a prefix outside it, or delete {key} if that mirror is retired");
+            if stored
+                .and_then(|bytes| decode_settings(&bytes))
+                .is_some_and(|outer| outer.name != bucket)
+            {
+                let hint = format!(
+                    "choose a prefix outside it, or delete {key} if that mirror is retired"
+                );
                 return Err(error(
                     ErrorCode::AlreadyExists,
                     format!("{} lies inside another mirror", self.label),
@@ -196,9 +226,16 @@ impl S3Bucket {
         if current.as_ref() == Some(wanted) {
             return Ok(());
         }
-        if let Some(other) = current.as_ref().filter(|current| current.name != wanted.name) {
+        if let Some(other) = current
+            .as_ref()
+            .filter(|current| current.name != wanted.name)
+        {
             let reason = format!("{} is the mirror of bucket {}", self.label, other.name);
-            return Err(error(ErrorCode::AlreadyExists, reason, "give each bucket a prefix of its own"));
+            return Err(error(
+                ErrorCode::AlreadyExists,
+                reason,
+                "give each bucket a prefix of its own",
+            ));
         }
         if current.is_none() {
             self.check_not_nested(&wanted.name).await?;
@@ -216,7 +253,11 @@ impl S3Bucket {
             .map_ok(|prefix| self.store.list(Some(&prefix)).map_err(failed))
             .try_flatten();
         all.try_filter_map(move |meta| async move {
-            let name = meta.location.as_ref().strip_prefix(&self.prefix).and_then(name_of);
+            let name = meta
+                .location
+                .as_ref()
+                .strip_prefix(&self.prefix)
+                .and_then(name_of);
             Ok(name.map(|name| Listed {
                 name,
                 is_empty: meta.size == 0,
@@ -227,12 +268,17 @@ impl S3Bucket {
     }
 
     pub(crate) async fn describe(&self, name: &str) -> Result<Option<Object>> {
-        let head = GetOptions { head: true, ..GetOptions::default() };
+        let head = GetOptions {
+            head: true,
+            ..GetOptions::default()
+        };
         let Some(head) = found(self.store.get_opts(&self.path(&key_of(name))?, head).await)? else {
             return Ok(None);
         };
         let own = |name: &'static str| {
-            head.attributes.get(&Attribute::Metadata(name.into())).map(|value| value.to_string())
+            head.attributes
+                .get(&Attribute::Metadata(name.into()))
+                .map(|value| value.to_string())
         };
         let invalid = || damaged("the object's metadata");
         let mut object = Object {
@@ -254,7 +300,9 @@ impl S3Bucket {
             }));
         };
         object.cid = Some(cid.parse().map_err(|_| invalid())?);
-        object.chunk_size = own(CHUNK_SIZE).and_then(|size| size.parse().ok()).ok_or_else(invalid)?;
+        object.chunk_size = own(CHUNK_SIZE)
+            .and_then(|size| size.parse().ok())
+            .ok_or_else(invalid)?;
         let encoded = match (own(ATTRIBUTES), own(ATTRIBUTES_HASH)) {
             (Some(text), _) => BASE64.decode(text.as_bytes()).ok(),
             (None, Some(hash)) => self
@@ -264,7 +312,11 @@ impl S3Bucket {
                 .map(Vec::from),
             (None, None) => return Ok(Some(object)),
         };
-        object.attributes = Some(encoded.and_then(|bytes| codec::decode(&bytes).ok()).ok_or_else(invalid)?);
+        object.attributes = Some(
+            encoded
+                .and_then(|bytes| codec::decode(&bytes).ok())
+                .ok_or_else(invalid)?,
+        );
         Ok(Some(object))
     }
 
@@ -291,7 +343,9 @@ impl S3Bucket {
         object.cid.iter().for_each(|cid| set(CID, cid.to_string()));
         set(CHUNK_SIZE, object.chunk_size.to_string());
         match object.attributes.as_ref().map(codec::encode) {
-            Some(bytes) if bytes.len() <= MAX_INLINE_BYTES => set(ATTRIBUTES, BASE64.encode(&bytes)),
+            Some(bytes) if bytes.len() <= MAX_INLINE_BYTES => {
+                set(ATTRIBUTES, BASE64.encode(&bytes))
+            }
             Some(bytes) => {
                 let hash = blake3::hash(&bytes).to_string();
                 self.write_own(&format!("attributes/{hash}"), bytes).await?;
@@ -303,15 +357,30 @@ impl S3Bucket {
     }
 
     /// Uploads an object, and reads it back to check its CID.
-    pub(crate) async fn write(&self, name: &str, object: &Object, content: Content<'_>) -> Result<()> {
+    pub(crate) async fn write(
+        &self,
+        name: &str,
+        object: &Object,
+        content: Content<'_>,
+    ) -> Result<()> {
         let path = self.path(&key_of(name))?;
         let metadata = self.metadata(object).await?;
         if object.size <= PART_BYTES {
             let payload = PutPayload::from_iter(content.try_collect::<Vec<_>>().await?);
-            self.store.put_opts(&path, payload, metadata.into()).await.map_err(failed)?;
+            self.store
+                .put_opts(&path, payload, metadata.into())
+                .await
+                .map_err(failed)?;
         } else {
-            let mut upload = self.store.put_multipart_opts(&path, metadata.into()).await.map_err(failed)?;
-            let parts = in_parts(content, PART_BYTES.max(object.size.div_ceil(MAX_PARTS)) as usize);
+            let mut upload = self
+                .store
+                .put_multipart_opts(&path, metadata.into())
+                .await
+                .map_err(failed)?;
+            let parts = in_parts(
+                content,
+                PART_BYTES.max(object.size.div_ceil(MAX_PARTS)) as usize,
+            );
             let sent = parts
                 .try_for_each_concurrent(2, |part| {
                     let sending = upload.put_part(part);
@@ -328,7 +397,11 @@ impl S3Bucket {
             return Ok(());
         }
         // Its metadata would pass for that of a good copy, and the mirror may lack the right to delete.
-        self.store.put(&path, PutPayload::new()).await.map_err(failed).and(Err(damaged("the new copy")))
+        self.store
+            .put(&path, PutPayload::new())
+            .await
+            .map_err(failed)
+            .and(Err(damaged("the new copy")))
     }
 
     pub(crate) async fn remove(&self, name: &str) -> Result<()> {
@@ -338,16 +411,21 @@ impl S3Bucket {
 
 /// Cuts content into parts of exactly `size` bytes, as some services require, and a last one.
 fn in_parts(content: Content<'_>, size: usize) -> BoxStream<'_, Result<PutPayload>> {
-    stream::try_unfold((content.fuse(), Bytes::new()), move |(mut content, mut rest)| async move {
-        let mut part = Vec::with_capacity(size);
-        while part.len() < size {
-            if rest.is_empty() {
-                let Some(next) = content.try_next().await? else { break };
-                rest = next;
+    stream::try_unfold(
+        (content.fuse(), Bytes::new()),
+        move |(mut content, mut rest)| async move {
+            let mut part = Vec::with_capacity(size);
+            while part.len() < size {
+                if rest.is_empty() {
+                    let Some(next) = content.try_next().await? else {
+                        break;
+                    };
+                    rest = next;
+                }
+                part.extend_from_slice(&rest.split_to(rest.len().min(size - part.len())));
             }
-            part.extend_from_slice(&rest.split_to(rest.len().min(size - part.len())));
-        }
-        Ok((!part.is_empty()).then(|| (part.into(), (content, rest))))
-    })
+            Ok((!part.is_empty()).then(|| (part.into(), (content, rest))))
+        },
+    )
     .boxed()
 }

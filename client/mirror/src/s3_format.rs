@@ -28,18 +28,23 @@ fn needs_escape(segment: &str) -> bool {
 
 /// Escapes the segments of a name that a URL cannot carry.
 pub(crate) fn key_of(name: &str) -> String {
-    Vec::from_iter(
-        name.split('/')
-            .map(|segment| format!("{}{segment}", if needs_escape(segment) { ESCAPE } else { "" })),
-    )
+    Vec::from_iter(name.split('/').map(|segment| {
+        format!(
+            "{}{segment}",
+            if needs_escape(segment) { ESCAPE } else { "" }
+        )
+    }))
     .join("/")
 }
 
 /// Returns `None` for the own objects of a mirror.
 pub(crate) fn name_of(key: &str) -> Option<String> {
-    let segments = key
-        .split('/')
-        .map(|segment| segment.strip_prefix(ESCAPE).filter(|rest| needs_escape(rest)).unwrap_or(segment));
+    let segments = key.split('/').map(|segment| {
+        segment
+            .strip_prefix(ESCAPE)
+            .filter(|rest| needs_escape(rest))
+            .unwrap_or(segment)
+    });
     (key.split('/').next() != Some(OWN)).then(|| Vec::from_iter(segments).join("/"))
 }
 
@@ -48,36 +53,58 @@ pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
     let mut all = object_store::Attributes::new();
     let mut bytes = 0;
     for (name, value) in &attributes.headers {
-        let of_content =
-            CONTENT_HEADERS.into_iter().find(|(known, _)| known == name).map(|(_, attribute)| attribute);
-        let is_token =
-            |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-        let of_user =
-            name.strip_prefix(USER_METADATA).filter(is_token).filter(|name| !name.starts_with("wmall-"));
+        let of_content = CONTENT_HEADERS
+            .into_iter()
+            .find(|(known, _)| known == name)
+            .map(|(_, attribute)| attribute);
+        let is_token = |name: &&str| {
+            name.bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+        };
+        let of_user = name
+            .strip_prefix(USER_METADATA)
+            .filter(is_token)
+            .filter(|name| !name.starts_with("wmall-"));
         let fits = value.iter().all(|byte| (b' '..=b'~').contains(byte))
             && bytes + name.len() + value.len() <= MAX_NATIVE_BYTES;
-        if let Some(attribute) =
-            of_content.or(of_user.map(|name| Attribute::Metadata(name.to_string().into()))).filter(|_| fits)
+        if let Some(attribute) = of_content
+            .or(of_user.map(|name| Attribute::Metadata(name.to_string().into())))
+            .filter(|_| fits)
         {
             bytes += name.len() + value.len();
-            all.insert(attribute, String::from_utf8_lossy(value).into_owned().into());
+            all.insert(
+                attribute,
+                String::from_utf8_lossy(value).into_owned().into(),
+            );
         }
     }
     all
 }
 
 /// Returns the attributes of an object that no mirror wrote.
-pub(crate) fn foreign(etag: &str, native: &object_store::Attributes, expires: Option<Vec<u8>>) -> Attributes {
+pub(crate) fn foreign(
+    etag: &str,
+    native: &object_store::Attributes,
+    expires: Option<Vec<u8>>,
+) -> Attributes {
     let name = |attribute: &Attribute| match attribute {
         Attribute::Metadata(name) => Some(format!("{USER_METADATA}{name}")),
-        _ => CONTENT_HEADERS.into_iter().find(|(_, known)| known == attribute).map(|(name, _)| name.into()),
+        _ => CONTENT_HEADERS
+            .into_iter()
+            .find(|(_, known)| known == attribute)
+            .map(|(name, _)| name.into()),
     };
     let mut headers = Vec::from_iter(
-        native.iter().filter_map(|(attribute, value)| Some((name(attribute)?, value.as_bytes().to_vec()))),
+        native
+            .iter()
+            .filter_map(|(attribute, value)| Some((name(attribute)?, value.as_bytes().to_vec()))),
     );
     headers.extend(expires.map(|value| ("expires".into(), value)));
     headers.sort();
-    Attributes { etag: etag.trim_matches('"').into(), headers }
+    Attributes {
+        etag: etag.trim_matches('"').into(),
+        headers,
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -88,7 +115,13 @@ struct StoredSettings {
     keyring: Option<String>,
 }
 
-pub(crate) fn encode_settings(Settings { name, rules, keyring }: &Settings) -> Vec<u8> {
+pub(crate) fn encode_settings(
+    Settings {
+        name,
+        rules,
+        keyring,
+    }: &Settings,
+) -> Vec<u8> {
     let stored = StoredSettings {
         name: name.clone(),
         retention_ms: rules.retention_ms,
@@ -99,11 +132,23 @@ pub(crate) fn encode_settings(Settings { name, rules, keyring }: &Settings) -> V
 }
 
 pub(crate) fn decode_settings(bytes: &[u8]) -> Option<Settings> {
-    let StoredSettings { name, retention_ms, undelete_ms, keyring } = serde_json::from_slice(bytes).ok()?;
-    let keyring = keyring.map(|text| BASE64.decode(text.as_bytes())).transpose().ok()?;
+    let StoredSettings {
+        name,
+        retention_ms,
+        undelete_ms,
+        keyring,
+    } = serde_json::from_slice(bytes).ok()?;
+    let keyring = keyring
+        .map(|text| BASE64.decode(text.as_bytes()))
+        .transpose()
+        .ok()?;
     Some(Settings {
         name,
-        rules: BucketRules { retention_ms, undelete_ms, ..BucketRules::default() },
+        rules: BucketRules {
+            retention_ms,
+            undelete_ms,
+            ..BucketRules::default()
+        },
         keyring,
     })
 }
@@ -114,9 +159,14 @@ mod tests {
 
     #[test]
     fn every_name_has_a_valid_key_of_its_own() {
-        for name in
-            ["a/绿茶 %2F?#", "/a//b/", "../.", ".wmall/bucket.json", ".wmall-/.wmall-.wmall-..", ".wmall-x"]
-        {
+        for name in [
+            "a/绿茶 %2F?#",
+            "/a//b/",
+            "../.",
+            ".wmall/bucket.json",
+            ".wmall-/.wmall-.wmall-..",
+            ".wmall-x",
+        ] {
             let key = object_store::path::Path::parse(key_of(name)).unwrap();
             assert_eq!(name_of(key.as_ref()).unwrap(), name);
         }

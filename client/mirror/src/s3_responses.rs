@@ -23,7 +23,9 @@ pub(crate) struct Connector;
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Adapter(ReqwestConnector::default().connect(options)?)))
+        Ok(HttpClient::new(Adapter(
+            ReqwestConnector::default().connect(options)?,
+        )))
     }
 }
 
@@ -33,8 +35,12 @@ struct Adapter(HttpClient);
 #[async_trait]
 impl HttpService for Adapter {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let is_listing =
-            request.uri().query().unwrap_or_default().split('&').any(|pair| pair == "list-type=2");
+        let is_listing = request
+            .uri()
+            .query()
+            .unwrap_or_default()
+            .split('&')
+            .any(|pair| pair == "list-type=2");
         let (mut head, body) = self.0.execute(request).await?.into_parts();
         if let Some(value) = head.headers.get("expires") {
             head.extensions.insert(Expires(value.as_bytes().to_vec()));
@@ -44,7 +50,10 @@ impl HttpService for Adapter {
             true if is_listing => with_addressable_keys,
             true => return Ok(HttpResponse::from_parts(head, body)),
         };
-        Ok(HttpResponse::from_parts(head, rewrite(&String::from_utf8_lossy(&body.bytes().await?)).into()))
+        Ok(HttpResponse::from_parts(
+            head,
+            rewrite(&String::from_utf8_lossy(&body.bytes().await?)).into(),
+        ))
     }
 }
 
@@ -55,9 +64,13 @@ fn error_text(body: &str) -> String {
         code: String,
         message: String,
     }
-    let text = quick_xml::de::from_str(body)
-        .map_or(body.into(), |Error { code, message }| format!("{code}: {message}"));
-    text.chars().filter(|c| !c.is_control()).take(MAX_ERROR_CHARS).collect()
+    let text = quick_xml::de::from_str(body).map_or(body.into(), |Error { code, message }| {
+        format!("{code}: {message}")
+    });
+    text.chars()
+        .filter(|c| !c.is_control())
+        .take(MAX_ERROR_CHARS)
+        .collect()
 }
 
 /// Escapes the keys that the library would reject. The mirror then finds no such object, and reports that one as failed.
@@ -65,10 +78,17 @@ fn with_addressable_keys(listing: &str) -> String {
     let rewritten = |element: &str| {
         let (key, rest) = element.split_once("</Key>")?;
         let key = unescape(key).ok().filter(|key| Path::parse(key).is_err())?;
-        Some(format!("{}</Key>{rest}", escape(key_of(&key.replace(char::is_control, "\u{fffd}")))))
+        Some(format!(
+            "{}</Key>{rest}",
+            escape(key_of(&key.replace(char::is_control, "\u{fffd}")))
+        ))
     };
-    Vec::from_iter(listing.split("<Key>").map(|element| rewritten(element).unwrap_or_else(|| element.into())))
-        .join("<Key>")
+    Vec::from_iter(
+        listing
+            .split("<Key>")
+            .map(|element| rewritten(element).unwrap_or_else(|| element.into())),
+    )
+    .join("<Key>")
 }
 
 #[cfg(test)]

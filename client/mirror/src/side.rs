@@ -21,7 +21,11 @@ enum Store {
 }
 
 fn directory(prefix: &str) -> String {
-    if prefix.is_empty() || prefix.ends_with('/') { prefix.into() } else { format!("{prefix}/") }
+    if prefix.is_empty() || prefix.ends_with('/') {
+        prefix.into()
+    } else {
+        format!("{prefix}/")
+    }
 }
 
 impl Side {
@@ -33,7 +37,14 @@ impl Side {
     pub async fn cluster(client: Client, bucket: BucketName, prefix: &str) -> Result<Self> {
         let prefix = directory(prefix);
         let label = format!("{:.8}:{bucket}/{prefix}", client.status().await?.cluster);
-        Ok(Self { store: Store::Cluster(ClusterBucket { client, bucket, prefix }), label })
+        Ok(Self {
+            store: Store::Cluster(ClusterBucket {
+                client,
+                bucket,
+                prefix,
+            }),
+            label,
+        })
     }
 
     /// Selects a bucket of the S3 service that the `AWS_*` environment variables describe.
@@ -43,7 +54,10 @@ impl Side {
     /// Fails if they have no credentials, or an invalid endpoint.
     pub fn s3(bucket: &str, prefix: &str) -> Result<Self> {
         let side = S3Bucket::from_env(bucket, directory(prefix))?;
-        Ok(Self { label: side.label.clone(), store: Store::S3(side) })
+        Ok(Self {
+            label: side.label.clone(),
+            store: Store::S3(side),
+        })
     }
 
     pub(crate) fn is_s3(&self) -> bool {
@@ -51,8 +65,12 @@ impl Side {
     }
 
     pub(crate) async fn report(&self, name: &str, report: Option<MirrorReport>) -> Result<()> {
-        let Store::Cluster(side) = &self.store else { return Ok(()) };
-        side.client.report_mirror(side.bucket.clone(), name.into(), report).await
+        let Store::Cluster(side) = &self.store else {
+            return Ok(());
+        };
+        side.client
+            .report_mirror(side.bucket.clone(), name.into(), report)
+            .await
     }
 
     pub(crate) async fn settings(&self) -> Result<Settings> {
@@ -91,7 +109,12 @@ impl Side {
         }
     }
 
-    pub(crate) async fn write(&self, name: &str, object: &Object, content: Content<'_>) -> Result<()> {
+    pub(crate) async fn write(
+        &self,
+        name: &str,
+        object: &Object,
+        content: Content<'_>,
+    ) -> Result<()> {
         match &self.store {
             Store::Cluster(side) => side.write(name, object, content).await,
             Store::S3(side) => side.write(name, object, content).await,

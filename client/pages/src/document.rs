@@ -27,13 +27,20 @@ impl Cell {
 
     /// A text with another value for JSON.
     pub fn new(text: impl ToString, value: impl Into<Value>) -> Self {
-        Self { text: text.to_string(), value: value.into(), ..Self::default() }
+        Self {
+            text: text.to_string(),
+            value: value.into(),
+            ..Self::default()
+        }
     }
 
     /// Makes the text a link to a path of the same site.
     #[must_use]
     pub fn link(self, href: impl Into<String>) -> Self {
-        Self { href: Some(href.into()), ..self }
+        Self {
+            href: Some(href.into()),
+            ..self
+        }
     }
 
     /// Shows a small image of the same site before the text.
@@ -73,10 +80,19 @@ pub enum Block {
     Facts(Vec<(&'static str, Cell)>),
     /// A table. `empty` is shown if it has no rows.
     #[expect(missing_docs, reason = "the variant's description covers its fields")]
-    Table { key: &'static str, columns: Vec<&'static str>, rows: Vec<Vec<Cell>>, empty: &'static str },
+    Table {
+        key: &'static str,
+        columns: Vec<&'static str>,
+        rows: Vec<Vec<Cell>>,
+        empty: &'static str,
+    },
     /// A grid of tiles. `empty` is shown if there are none.
     #[expect(missing_docs, reason = "the variant's description covers its fields")]
-    Cards { key: &'static str, cards: Vec<Card>, empty: &'static str },
+    Cards {
+        key: &'static str,
+        cards: Vec<Card>,
+        empty: &'static str,
+    },
     /// What some images show, and their paths on the same site. JSON lists the paths under `images`.
     Images(String, Vec<String>),
     /// A chart.
@@ -101,17 +117,29 @@ impl Block {
         columns: [&'static str; N],
         rows: impl IntoIterator<Item = [Cell; N]>,
     ) -> Self {
-        Self::Table { key, empty, columns: columns.into(), rows: rows.into_iter().map(Vec::from).collect() }
+        Self::Table {
+            key,
+            empty,
+            columns: columns.into(),
+            rows: rows.into_iter().map(Vec::from).collect(),
+        }
     }
 
     fn add_to(&self, all: &mut Map<String, Value>) {
         match self {
             Self::Figures(facts) | Self::Facts(facts) => {
-                all.extend(facts.iter().map(|(key, cell)| (key.to_string(), cell.value.clone())));
+                all.extend(
+                    facts
+                        .iter()
+                        .map(|(key, cell)| (key.to_string(), cell.value.clone())),
+                );
             }
-            Self::Table { key, columns, rows, .. } => {
+            Self::Table {
+                key, columns, rows, ..
+            } => {
                 let field = |(key, cell): (&&str, &Cell)| (key.to_string(), cell.value.clone());
-                let row = |row: &Vec<Cell>| Value::Object(columns.iter().zip(row).map(field).collect());
+                let row =
+                    |row: &Vec<Cell>| Value::Object(columns.iter().zip(row).map(field).collect());
                 all.insert(key.to_string(), rows.iter().map(row).collect());
             }
             Self::Cards { key, cards, .. } => {
@@ -123,13 +151,15 @@ impl Block {
             Self::Code(key, text) => drop(all.insert(key.to_string(), json!(text))),
             Self::Chart(plot) => drop(all.insert(plot.key.into(), plot.json())),
             Self::Links(links) => {
-                links
-                    .iter()
-                    .for_each(|(key, href)| all.entry("links").or_insert(json!({}))[key] = json!(href));
+                links.iter().for_each(|(key, href)| {
+                    all.entry("links").or_insert(json!({}))[key] = json!(href)
+                });
             }
             Self::Notice(text) => {
                 let notices = all.entry("notices").or_insert(json!([])).as_array_mut();
-                notices.into_iter().for_each(|notices| notices.push(json!(text)));
+                notices
+                    .into_iter()
+                    .for_each(|notices| notices.push(json!(text)));
             }
             Self::Text(_) | Self::Form(_) | Self::Qr(_) => {}
         }
@@ -196,7 +226,8 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn t<'t>(&self, text: &'t str) -> &'t str {
-        self.language.map_or(text, |language| (language.translate)(text))
+        self.language
+            .map_or(text, |language| (language.translate)(text))
     }
 
     fn label(&self, key: &str) -> String {
@@ -206,20 +237,32 @@ impl Page<'_> {
         });
         let text = Vec::from_iter(words).join(" ");
         self.t(&String::from_iter(
-            text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)),
+            text.chars()
+                .take(1)
+                .flat_map(char::to_uppercase)
+                .chain(text.chars().skip(1)),
         ))
         .into()
     }
 
     /// A column of numbers has its heading on the right, like its cells.
     fn column_class(&self, rows: &[Vec<Cell>], at: &usize) -> &'static str {
-        let is_number = |row: &Vec<Cell>| row.get(*at).is_some_and(|cell| cell.class.starts_with("number"));
-        if rows.iter().any(is_number) { "number" } else { "" }
+        let is_number = |row: &Vec<Cell>| {
+            row.get(*at)
+                .is_some_and(|cell| cell.class.starts_with("number"))
+        };
+        if rows.iter().any(is_number) {
+            "number"
+        } else {
+            ""
+        }
     }
 
     fn qr_path(&self, rows: &[Vec<bool>]) -> String {
-        let modules =
-            rows.iter().enumerate().flat_map(|(y, row)| row.iter().enumerate().map(move |cell| (y, cell)));
+        let modules = rows
+            .iter()
+            .enumerate()
+            .flat_map(|(y, row)| row.iter().enumerate().map(move |cell| (y, cell)));
         modules
             .filter(|(_, (_, is_dark))| **is_dark)
             .map(|(y, (x, _))| format!("M{} {}h1v1h-1z", x + 4, y + 4))
@@ -230,7 +273,10 @@ impl Page<'_> {
 impl Document {
     /// Starts a page.
     pub fn new(title: impl Into<String>) -> Self {
-        Self { title: title.into(), ..Self::default() }
+        Self {
+            title: title.into(),
+            ..Self::default()
+        }
     }
 
     /// Adds a section as wide as the page. Its title may be empty.
@@ -264,17 +310,28 @@ impl Document {
     /// Makes browsers refresh the sections every few seconds.
     #[must_use]
     pub fn live(self) -> Self {
-        Self { is_live: true, ..self }
+        Self {
+            is_live: true,
+            ..self
+        }
     }
 
     /// Renders the page. All texts are escaped.
     pub fn html(&self, frame: &Frame<'_>) -> String {
-        render(&Page { frame, document: self, language: None })
+        render(&Page {
+            frame,
+            document: self,
+            language: None,
+        })
     }
 
     /// Like [`Self::html`], in the reader's language and time zone.
     pub fn html_in(&self, frame: &Frame<'_>, language: Language) -> String {
-        render(&Page { frame, document: self, language: Some(language) })
+        render(&Page {
+            frame,
+            document: self,
+            language: Some(language),
+        })
     }
 
     /// Adds a block that only JSON has. It replaces an earlier one with the same key there.
@@ -323,7 +380,20 @@ mod tests {
             }),
         ];
         let document = Document::new(evil).section(evil, blocks);
-        assert!(!document.html(&Frame { footer: evil.into(), ..Frame::default() }).contains("<script"));
-        assert_eq!([&document.json()["name"], &document.json()["rows"][0]["memo"]], [evil, evil]);
+        assert!(
+            !document
+                .html(&Frame {
+                    footer: evil.into(),
+                    ..Frame::default()
+                })
+                .contains("<script")
+        );
+        assert_eq!(
+            [
+                &document.json()["name"],
+                &document.json()["rows"][0]["memo"]
+            ],
+            [evil, evil]
+        );
     }
 }

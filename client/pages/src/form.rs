@@ -15,8 +15,17 @@ pub struct Form {
 
 impl Form {
     /// A form that changes something.
-    pub fn post(action: impl Into<String>, fields: impl Into<Vec<Field>>, button: &'static str) -> Self {
-        Self { action: action.into(), is_post: true, fields: fields.into(), button }
+    pub fn post(
+        action: impl Into<String>,
+        fields: impl Into<Vec<Field>>,
+        button: &'static str,
+    ) -> Self {
+        Self {
+            action: action.into(),
+            is_post: true,
+            fields: fields.into(),
+            button,
+        }
     }
 
     pub(crate) fn has_file(&self) -> bool {
@@ -46,7 +55,12 @@ pub struct Field {
 impl Field {
     /// An input that must be filled.
     pub fn new(kind: &'static str, name: &'static str, label: &'static str) -> Self {
-        Self { name, label, kind, ..Self::default() }
+        Self {
+            name,
+            label,
+            kind,
+            ..Self::default()
+        }
     }
 
     /// A choice among values, each with its label.
@@ -55,15 +69,23 @@ impl Field {
         label: &'static str,
         options: impl IntoIterator<Item = (V, L)>,
     ) -> Self {
-        let options =
-            options.into_iter().map(|(value, label)| (value.to_string(), label.to_string())).collect();
-        Self { options, ..Self::new("select", name, label) }
+        let options = options
+            .into_iter()
+            .map(|(value, label)| (value.to_string(), label.to_string()))
+            .collect();
+        Self {
+            options,
+            ..Self::new("select", name, label)
+        }
     }
 
     /// Sets the initial value.
     #[must_use]
     pub fn value(self, value: impl ToString) -> Self {
-        Self { value: value.to_string(), ..self }
+        Self {
+            value: value.to_string(),
+            ..self
+        }
     }
 
     /// Sets the explanation.
@@ -75,6 +97,9 @@ impl Field {
     /// Lets the input stay empty.
     #[must_use]
     pub fn optional(self) -> Self {
-        Self { is_optional: true, ..self }
+        Self {
+            is_optional: true,
+            ..self
+        }
     }
 }

@@ -32,5 +32,6 @@ pub fn render(template: &impl Template) -> String {
 pub fn show_time(ms: u64) -> String {
     let time = OffsetDateTime::from_unix_timestamp((ms / 1000) as i64).ok();
     let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second]");
-    time.and_then(|time| time.format(format).ok()).unwrap_or_else(|| "never".into())
+    time.and_then(|time| time.format(format).ok())
+        .unwrap_or_else(|| "never".into())
 }

@@ -50,7 +50,11 @@ struct Drawing<'a> {
 fn round_up(max: f64) -> f64 {
     let power = 10f64.powf(if max > 0.0 { max.log10().floor() } else { 0.0 });
     let steps = [1.0, 2.0, 4.0, 6.0, 8.0].map(|step| step * power);
-    steps.into_iter().find(|top| *top >= max).unwrap_or(10.0 * power).max(if max > 0.0 { 0.0 } else { 2.0 })
+    steps
+        .into_iter()
+        .find(|top| *top >= max)
+        .unwrap_or(10.0 * power)
+        .max(if max > 0.0 { 0.0 } else { 2.0 })
 }
 
 fn number(value: f64) -> String {
@@ -58,10 +62,17 @@ fn number(value: f64) -> String {
         1e9.. => format!("{} billion", number(value / 1e9)),
         1e6.. => format!("{} million", number(value / 1e6)),
         _ => {
-            let decimals =
-                if value > 0.0 { (2.0 - value.log10().floor()).clamp(0.0, 9.0) as usize } else { 0 };
+            let decimals = if value > 0.0 {
+                (2.0 - value.log10().floor()).clamp(0.0, 9.0) as usize
+            } else {
+                0
+            };
             let text = format!("{value:.decimals$}");
-            if decimals == 0 { text } else { text.trim_end_matches('0').trim_end_matches('.').into() }
+            if decimals == 0 {
+                text
+            } else {
+                text.trim_end_matches('0').trim_end_matches('.').into()
+            }
         }
     }
 }
@@ -70,7 +81,8 @@ impl Plot {
     fn path(&self, position: usize, points: &[(u64, f64)], top: f64) -> String {
         let (from, until) = self.span_ms;
         let x = |ms: u64| {
-            WIDTH * (ms.clamp(from, until.max(from)) - from) as f64 / until.saturating_sub(from).max(1) as f64
+            WIDTH * (ms.clamp(from, until.max(from)) - from) as f64
+                / until.saturating_sub(from).max(1) as f64
         };
         let bar = x(from + DAY_MS) * 0.8 / self.series.len() as f64;
         let step = |(at, (ms, value)): (usize, &(u64, f64))| {
@@ -78,7 +90,10 @@ impl Plot {
             let y = HEIGHT * (1.0 - value / top);
             match self.shape {
                 Shape::Days => {
-                    format!("M{:.1} {HEIGHT}V{y:.1}h{bar:.1}V{HEIGHT}z", x + bar * position as f64)
+                    format!(
+                        "M{:.1} {HEIGHT}V{y:.1}h{bar:.1}V{HEIGHT}z",
+                        x + bar * position as f64
+                    )
                 }
                 _ if at == 0 => format!("M{x:.1} {y:.1}h0"),
                 Shape::Line => format!("L{x:.1} {y:.1}"),
@@ -91,7 +106,12 @@ impl Plot {
 
     /// Renders the plot as HTML.
     pub fn html(&self) -> String {
-        let values = || self.series.iter().flat_map(|(_, points)| points).map(|(_, value)| *value);
+        let values = || {
+            self.series
+                .iter()
+                .flat_map(|(_, points)| points)
+                .map(|(_, value)| *value)
+        };
         let top = round_up(values().fold(0.0, f64::max));
         let describe = |(name, points): &(&str, Vec<(u64, f64)>)| match points.last() {
             Some((_, last)) => format!("{name}: latest value {} {}", number(*last), self.unit),
@@ -99,7 +119,12 @@ impl Plot {
         };
         let (from, until) = self.span_ms;
         let is_days = self.shape == Shape::Days || until.saturating_sub(from) > 3 * DAY_MS;
-        let end = |ms: u64| show_time(ms).chars().take(if is_days { 10 } else { 16 }).collect();
+        let end = |ms: u64| {
+            show_time(ms)
+                .chars()
+                .take(if is_days { 10 } else { 16 })
+                .collect()
+        };
         render(&Drawing {
             plot: self,
             summary: Vec::from_iter(self.series.iter().map(describe)).join("; "),
@@ -116,7 +141,10 @@ impl Plot {
 
     pub(crate) fn json(&self) -> Value {
         Value::Object(
-            self.series.iter().map(|(name, points)| (name.replace(' ', "_"), json!(points))).collect(),
+            self.series
+                .iter()
+                .map(|(name, points)| (name.replace(' ', "_"), json!(points)))
+                .collect(),
         )
     }
 }

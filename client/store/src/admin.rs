@@ -33,7 +33,9 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(110);
 
 impl Client {
     pub(crate) async fn administer(&self, command: UserCommand) -> Result<(), ClientError> {
-        self.inner.command(|request| MetadataRequest::Administer { request, command }).await?;
+        self.inner
+            .command(|request| MetadataRequest::Administer { request, command })
+            .await?;
         Ok(())
     }
 
@@ -47,7 +49,11 @@ impl Client {
     /// argument.
     pub async fn operate(&self, operation: Operation) -> Result<Option<u64>, ClientError> {
         let command = UserCommand::Operate(operation);
-        match self.inner.command(|request| MetadataRequest::Administer { request, command }).await? {
+        match self
+            .inner
+            .command(|request| MetadataRequest::Administer { request, command })
+            .await?
+        {
             Response::Job(number) => Ok(Some(number)),
             _ => Ok(None),
         }
@@ -98,9 +104,15 @@ impl Client {
     ///
     /// `NotFound` if there is no such job.
     pub async fn job(&self, number: u64) -> Result<JobView, ClientError> {
-        let missing =
-            || RpcError::not_found(format!("job {number}")).hint("list the jobs with `wmall job ls`");
-        Ok(self.jobs().await?.into_iter().find(|j| j.job.number == number).ok_or_else(missing)?)
+        let missing = || {
+            RpcError::not_found(format!("job {number}")).hint("list the jobs with `wmall job ls`")
+        };
+        Ok(self
+            .jobs()
+            .await?
+            .into_iter()
+            .find(|j| j.job.number == number)
+            .ok_or_else(missing)?)
     }
 
     /// Returns the disk weights and zones, and the data movement that the staged changes would cause.
@@ -138,12 +150,20 @@ impl Client {
         let topology = self.topology();
         // These are the configured members if the full list has never been fetched.
         let members = self.inner.members.targets().into_iter();
-        let nodes = topology.nodes.values().map(|node| Target::data(&node.name, &node.address));
+        let nodes = topology
+            .nodes
+            .values()
+            .map(|node| Target::data(&node.name, &node.address));
         let mut asked = JoinSet::new();
-        for target in members.chain(nodes).filter(|target| is_wanted(target.node.as_str())) {
+        for target in members
+            .chain(nodes)
+            .filter(|target| is_wanted(target.node.as_str()))
+        {
             let endpoint = self.inner.endpoint.clone();
             asked.spawn(async move {
-                let answer = endpoint.call(&target, &MetadataRequest::Report.into(), REPORT_TIMEOUT).await;
+                let answer = endpoint
+                    .call(&target, &MetadataRequest::Report.into(), REPORT_TIMEOUT)
+                    .await;
                 let report = match answer {
                     Ok(Response::Report(report)) => Ok(*report),
                     Ok(_) => Err(unexpected()),
@@ -163,7 +183,12 @@ impl Client {
     ///
     /// `NotFound` if the cached cluster map has no such node, `BadRequest` if the setting cannot be changed
     /// at run time or the value is invalid.
-    pub async fn change_setting(&self, node: &NodeName, key: &str, value: &str) -> Result<(), ClientError> {
+    pub async fn change_setting(
+        &self,
+        node: &NodeName,
+        key: &str,
+        value: &str,
+    ) -> Result<(), ClientError> {
         let topology = self.topology();
         let member = topology.members.iter().find(|member| member.name == *node);
         let target = match (member, topology.nodes.get(node)) {
@@ -171,11 +196,21 @@ impl Client {
             (None, Some(data)) => Target::data(&data.name, &data.address),
             (None, None) => {
                 let reason = format!("metadata or data node named {node}");
-                return Err(RpcError::not_found(reason).hint("list the nodes with `wmall status`").into());
+                return Err(RpcError::not_found(reason)
+                    .hint("list the nodes with `wmall status`")
+                    .into());
             }
         };
-        let request = MetadataRequest::ChangeSetting { key: key.into(), value: value.into() };
-        match self.inner.endpoint.call(&target, &request.into(), REPORT_TIMEOUT).await? {
+        let request = MetadataRequest::ChangeSetting {
+            key: key.into(),
+            value: value.into(),
+        };
+        match self
+            .inner
+            .endpoint
+            .call(&target, &request.into(), REPORT_TIMEOUT)
+            .await?
+        {
             Response::Done => Ok(()),
             _ => Err(unexpected().into()),
         }
@@ -213,7 +248,14 @@ impl Client {
     pub async fn group_grades(&self, pool: PoolId) -> Result<Vec<GradesView>, ClientError> {
         let mut all: Vec<GradesView> = Vec::new();
         loop {
-            match self.inner.read(Query::Groups { pool, first: all.len() as u32 }).await? {
+            match self
+                .inner
+                .read(Query::Groups {
+                    pool,
+                    first: all.len() as u32,
+                })
+                .await?
+            {
                 QueryReply::Groups(page) if page.is_empty() => return Ok(all),
                 QueryReply::Groups(page) => all.extend(page),
                 _ => return Err(unexpected().into()),
@@ -229,7 +271,9 @@ impl Client {
     pub async fn bucket_grades(&self, bucket: BucketName) -> Result<GradeCounts, ClientError> {
         let (mut counts, mut after) = (GradeCounts::default(), None);
         loop {
-            let (page, more) = self.list(bucket.clone(), String::new(), after, 1000).await?;
+            let (page, more) = self
+                .list(bucket.clone(), String::new(), after, 1000)
+                .await?;
             for entry in &page {
                 let most = entry.record.size.div_ceil(u64::from(MIN_CHUNK_SIZE));
                 let grades = self.file_grades(entry.record.file, most).await?;
@@ -333,7 +377,12 @@ impl Client {
     ///
     /// `AlreadyExists` if the id, name or address is in use, `OutOfBounds` if there are too many members,
     /// `Timeout` if the node makes no progress for 90 seconds. `PreconditionFailed` if it does not gain on the writers.
-    pub async fn add_member(&self, id: u64, name: NodeName, address: Address) -> Result<(), ClientError> {
+    pub async fn add_member(
+        &self,
+        id: u64,
+        name: NodeName,
+        address: Address,
+    ) -> Result<(), ClientError> {
         const RETRIES: usize = 5;
         const ELECTION: Duration = Duration::from_secs(5);
         let command = MemberCommand::Add { id, name, address };
@@ -373,7 +422,10 @@ impl Client {
     }
 
     async fn member(&self, command: MemberCommand) -> Result<(), ClientError> {
-        self.inner.members.open(&MetadataRequest::Member(command).into(), MEMBER_TIMEOUT).await?;
+        self.inner
+            .members
+            .open(&MetadataRequest::Member(command).into(), MEMBER_TIMEOUT)
+            .await?;
         Ok(())
     }
 
@@ -383,14 +435,22 @@ impl Client {
     ///
     /// [`ClientError::Local`] if writing fails, `Timeout` or `Unreachable` if the transfer stalls or breaks
     /// off.
-    pub async fn save_snapshot<W: AsyncWrite + Unpin>(&self, out: &mut W) -> Result<u64, ClientError> {
+    pub async fn save_snapshot<W: AsyncWrite + Unpin>(
+        &self,
+        out: &mut W,
+    ) -> Result<u64, ClientError> {
         let request = MetadataRequest::Snapshot { local: false }.into();
-        let reply = self.inner.members.open(&request, SNAPSHOT_TIMEOUT).await.map_err(|mut error| {
-            if error.leader_name().is_some() {
-                error.reason += "; save the snapshot from a machine that reaches the leader";
-            }
-            error
-        });
+        let reply = self
+            .inner
+            .members
+            .open(&request, SNAPSHOT_TIMEOUT)
+            .await
+            .map_err(|mut error| {
+                if error.leader_name().is_some() {
+                    error.reason += "; save the snapshot from a machine that reaches the leader";
+                }
+                error
+            });
         receive_snapshot(reply?, out).await
     }
 
@@ -407,7 +467,14 @@ impl Client {
         out: &mut W,
     ) -> Result<u64, ClientError> {
         let request = MetadataRequest::Snapshot { local: true }.into();
-        receive_snapshot(self.inner.members.open_at(member, &request, SNAPSHOT_TIMEOUT).await?, out).await
+        receive_snapshot(
+            self.inner
+                .members
+                .open_at(member, &request, SNAPSHOT_TIMEOUT)
+                .await?,
+            out,
+        )
+        .await
     }
 
     /// Lists the snapshots and backups stored on the metadata nodes. Skips nodes that do not respond.
@@ -417,7 +484,12 @@ impl Client {
     /// Only the [common errors](Client#errors), and only if every metadata node fails.
     pub async fn list_snapshots(&self) -> Result<Vec<SnapshotInfo>, ClientError> {
         let mut all = Vec::new();
-        for answer in self.inner.members.call_each(&MetadataRequest::ListSnapshots.into()).await? {
+        for answer in self
+            .inner
+            .members
+            .call_each(&MetadataRequest::ListSnapshots.into())
+            .await?
+        {
             match answer {
                 Response::Snapshots(snapshots) => all.extend(snapshots),
                 _ => return Err(unexpected().into()),
@@ -452,9 +524,17 @@ impl Client {
 }
 
 /// Copies a snapshot from `reply` to `out` and returns its size in bytes. Fails if it is incomplete.
-async fn receive_snapshot<W: AsyncWrite + Unpin>(mut reply: Reply, out: &mut W) -> Result<u64, ClientError> {
-    let Response::Snapshot { length } = reply.response else { return Err(unexpected().into()) };
-    let failed = |source| ClientError::Local { what: "writing the snapshot", source };
+async fn receive_snapshot<W: AsyncWrite + Unpin>(
+    mut reply: Reply,
+    out: &mut W,
+) -> Result<u64, ClientError> {
+    let Response::Snapshot { length } = reply.response else {
+        return Err(unexpected().into());
+    };
+    let failed = |source| ClientError::Local {
+        what: "writing the snapshot",
+        source,
+    };
     let mut written = 0;
     let receiving = async {
         while let Some(part) = reply.body.next().await? {
@@ -465,10 +545,14 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(mut reply: Reply, out: &mut W) 
         Ok::<_, ClientError>(())
     };
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while receiving the snapshot");
-    progress::timeout(SNAPSHOT_TIMEOUT, receiving).await.map_err(late)??;
+    progress::timeout(SNAPSHOT_TIMEOUT, receiving)
+        .await
+        .map_err(late)??;
     if written == length {
         return Ok(written);
     }
     let reason = format!("the snapshot transfer ended after {written} of {length} bytes");
-    Err(RpcError::new(ErrorCode::Unreachable, reason).hint("try again").into())
+    Err(RpcError::new(ErrorCode::Unreachable, reason)
+        .hint("try again")
+        .into())
 }

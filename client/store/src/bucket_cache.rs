@@ -43,7 +43,9 @@ impl Place {
     }
 
     pub(crate) fn seal(&self, attributes: Attributes) -> Result<Attributes, RpcError> {
-        let Some(keys) = self.keys()? else { return Ok(attributes) };
+        let Some(keys) = self.keys()? else {
+            return Ok(attributes);
+        };
         keys.seal_attributes(attributes, None)
     }
 
@@ -52,19 +54,36 @@ impl Place {
         attributes: Attributes,
         subject: Option<Subject<'_>>,
     ) -> Result<Attributes, RpcError> {
-        let Some(keys) = self.keys()? else { return Ok(attributes) };
+        let Some(keys) = self.keys()? else {
+            return Ok(attributes);
+        };
         keys.open_attributes(attributes, subject)
     }
 
     pub(crate) fn open_etag(&self, etag: String) -> Option<String> {
-        Some(self.open(Attributes { etag, headers: Vec::new() }, None).ok()?.etag)
+        Some(
+            self.open(
+                Attributes {
+                    etag,
+                    headers: Vec::new(),
+                },
+                None,
+            )
+            .ok()?
+            .etag,
+        )
     }
 
     /// Returns whether a stored ETag was sealed with a key that this client lacks, as just after a rotation.
     pub(crate) fn lacks_key_of(&self, etag: &str) -> bool {
-        let attributes = || Attributes { etag: etag.into(), headers: Vec::new() };
+        let attributes = || Attributes {
+            etag: etag.into(),
+            headers: Vec::new(),
+        };
         matches!(self.sealed, Some(Ok(_)))
-            && self.open(attributes(), None).is_err_and(|error| error.code == ErrorCode::Denied)
+            && self
+                .open(attributes(), None)
+                .is_err_and(|error| error.code == ErrorCode::Denied)
     }
 }
 
@@ -86,15 +105,19 @@ impl BucketCache {
     /// Returns a current entry, and whether the caller should refresh it.
     pub(crate) fn get(&self, name: &BucketName) -> Option<(Place, bool)> {
         let mut entries = self.entries();
-        let entry = entries.get_mut(name).filter(|entry| entry.since.elapsed() < MAX_AGE)?;
-        let refreshes =
-            entry.since.elapsed() >= REFRESH_AGE && !std::mem::replace(&mut entry.is_refreshing, true);
+        let entry = entries
+            .get_mut(name)
+            .filter(|entry| entry.since.elapsed() < MAX_AGE)?;
+        let refreshes = entry.since.elapsed() >= REFRESH_AGE
+            && !std::mem::replace(&mut entry.is_refreshing, true);
         Some((entry.place.clone(), refreshes))
     }
 
     /// Returns whether the bucket was sealed at its last lookup, however old.
     pub(crate) fn was_sealed(&self, name: &BucketName) -> bool {
-        self.entries().get(name).is_some_and(|entry| entry.place.sealed.is_some())
+        self.entries()
+            .get(name)
+            .is_some_and(|entry| entry.place.sealed.is_some())
     }
 
     pub(crate) fn add(&self, name: &BucketName, place: Place, since: Instant) {
@@ -103,7 +126,14 @@ impl BucketCache {
             entries.clear();
         }
         if entries.get(name).is_none_or(|known| known.since <= since) {
-            entries.insert(name.clone(), Entry { place, since, is_refreshing: false });
+            entries.insert(
+                name.clone(),
+                Entry {
+                    place,
+                    since,
+                    is_refreshing: false,
+                },
+            );
         }
     }
 

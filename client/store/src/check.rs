@@ -49,7 +49,9 @@ impl Client {
                     Ok::<(), RpcError>(())
                 });
             }
-            let Some(joined) = running.join_next().await else { return Ok(()) };
+            let Some(joined) = running.join_next().await else {
+                return Ok(());
+            };
             joined.map_err(RpcError::internal)??;
         }
     }
@@ -84,7 +86,12 @@ impl ClientInner {
         // A missing grant says nothing about the disks.
         self.pass(origin).await?;
         let topology = self.map.topology();
-        let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
+        let unknown = || {
+            RpcError::not_found(format!(
+                "pool number {} in this client's cluster map",
+                pool.0
+            ))
+        };
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let (mut signed, mut slots, mut last) = (Vec::<DiskId>::new(), Vec::<u8>::new(), None);
@@ -94,7 +101,16 @@ impl ClientInner {
             if slots.contains(&place.slot) {
                 continue;
             }
-            match self.attested(&topology, &place, pool, (chunk, origin), scheme.piece_length(length)).await {
+            match self
+                .attested(
+                    &topology,
+                    &place,
+                    pool,
+                    (chunk, origin),
+                    scheme.piece_length(length),
+                )
+                .await
+            {
                 Ok(()) => {
                     signed.push(place.disk);
                     slots.push(place.slot);
@@ -107,7 +123,12 @@ impl ClientInner {
             }
         }
         let why = last.map_or(String::new(), |error| format!("; last error: {error}"));
-        let Promised { disks, disks_needed, zones, zones_needed } = counted;
+        let Promised {
+            disks,
+            disks_needed,
+            zones,
+            zones_needed,
+        } = counted;
         let reason = format!(
             "only {disks} disks in {zones} zones confirmed that they hold chunk {chunk}; {disks_needed} \
              disks in {zones_needed} zones are required{why}"

@@ -17,14 +17,17 @@ const MAX_SINGLES: usize = 3;
 const MAX_WAIT: Duration = Duration::from_millis(30);
 
 /// Sends a batch and replies to its callers. A caller that gets no reply makes a single call instead.
-pub(crate) type Sender<I, O> = Box<dyn FnOnce(Vec<(I, Caller<O>)>) -> BoxFuture<'static, ()> + Send>;
+pub(crate) type Sender<I, O> =
+    Box<dyn FnOnce(Vec<(I, Caller<O>)>) -> BoxFuture<'static, ()> + Send>;
 
 /// What a caller has to do after [`Combiner::join`].
 pub(crate) enum Joined<O> {
     /// Nothing: the batch produced this result.
     Done(O),
     /// Make a single call, and keep this value until the call has finished.
-    Single { _in_flight: Option<Box<dyn Send + Sync>> },
+    Single {
+        _in_flight: Option<Box<dyn Send + Sync>>,
+    },
 }
 
 /// A call that waits for its result from a batch.
@@ -59,7 +62,11 @@ struct State<I, O> {
 
 impl<I, O> State<I, O> {
     fn expected(&self) -> usize {
-        if Instant::now() < self.expected.1 { self.expected.0 } else { 0 }
+        if Instant::now() < self.expected.1 {
+            self.expected.0
+        } else {
+            0
+        }
     }
 }
 
@@ -89,7 +96,11 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             flushes: 0,
             expected: (0, Instant::now()),
         };
-        Arc::new(Self { limits, runtime: Handle::current(), state: Mutex::new(state) })
+        Arc::new(Self {
+            limits,
+            runtime: Handle::current(),
+            state: Mutex::new(state),
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State<I, O>> {
@@ -101,7 +112,10 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
     pub(crate) fn expect(&self, calls: usize, within: Duration) {
         let mut state = self.state();
         if calls + state.expected() > MAX_SINGLES {
-            state.expected = (calls + state.expected(), Instant::now() + within.min(MAX_WAIT));
+            state.expected = (
+                calls + state.expected(),
+                Instant::now() + within.min(MAX_WAIT),
+            );
         }
     }
 
@@ -141,7 +155,9 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
     }
 
     fn run_alone(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>, caller: Caller<O>) {
-        let _ = caller.0.send(Joined::Single { _in_flight: Some(Box::new(self.mark_in_flight(state, 1))) });
+        let _ = caller.0.send(Joined::Single {
+            _in_flight: Some(Box::new(self.mark_in_flight(state, 1))),
+        });
     }
 
     /// Flushes the queue if it is full, or if no calls are in flight or expected. Otherwise the first queued call
@@ -150,7 +166,11 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         if state.queue.len() >= self.limits.0 || state.in_flight + state.expected.0 == 0 {
             self.flush(state);
         } else if state.queue.len() == 1 {
-            let deadline = if state.in_flight == 0 { state.expected.1 } else { Instant::now() + MAX_WAIT };
+            let deadline = if state.in_flight == 0 {
+                state.expected.1
+            } else {
+                Instant::now() + MAX_WAIT
+            };
             self.flush_at(state.flushes, deadline);
         }
     }
@@ -170,7 +190,9 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
 
     /// Sends the queued calls, except those whose callers have given up.
     fn flush(self: &Arc<Self>, mut state: MutexGuard<'_, State<I, O>>) {
-        let Some(send) = state.sender.take() else { return };
+        let Some(send) = state.sender.take() else {
+            return;
+        };
         let mut queue = std::mem::take(&mut state.queue);
         queue.retain(|(_, caller)| !caller.0.is_closed());
         (state.bytes, state.flushes) = (0, state.flushes + 1);
@@ -201,14 +223,23 @@ mod tests {
 
     impl Doubler {
         fn new() -> Self {
-            Self { combiner: Combiner::new((8, 100)), batches: Arc::default() }
+            Self {
+                combiner: Combiner::new((8, 100)),
+                batches: Arc::default(),
+            }
         }
 
         fn call(&self, n: u32, bytes: usize) -> BoxFuture<'static, Joined<u32>> {
             let batches = self.batches.clone();
             let sender: Sender<u32, u32> = Box::new(move |calls| {
-                batches.lock().unwrap().push(calls.iter().map(|(n, _)| *n).collect());
-                calls.into_iter().filter(|(n, _)| *n != 13).for_each(|(n, caller)| caller.reply(2 * n));
+                batches
+                    .lock()
+                    .unwrap()
+                    .push(calls.iter().map(|(n, _)| *n).collect());
+                calls
+                    .into_iter()
+                    .filter(|(n, _)| *n != 13)
+                    .for_each(|(n, caller)| caller.reply(2 * n));
                 Box::pin(async {})
             });
             Box::pin(self.combiner.join(n, bytes, || sender))
@@ -216,7 +247,9 @@ mod tests {
 
         /// Starts as many single calls as may be in flight.
         fn occupy(&self) -> Vec<Joined<u32>> {
-            (0..MAX_SINGLES).map(|_| self.call(0, 1).now_or_never().expect("no wait")).collect()
+            (0..MAX_SINGLES)
+                .map(|_| self.call(0, 1).now_or_never().expect("no wait"))
+                .collect()
         }
     }
 
@@ -224,7 +257,10 @@ mod tests {
     async fn a_call_that_is_alone_never_waits() {
         let doubler = Doubler::new();
         for _ in 0..10 {
-            assert!(matches!(doubler.call(1, 1).now_or_never(), Some(Joined::Single { .. })));
+            assert!(matches!(
+                doubler.call(1, 1).now_or_never(),
+                Some(Joined::Single { .. })
+            ));
         }
         assert!(doubler.batches.lock().unwrap().is_empty());
     }
@@ -240,7 +276,10 @@ mod tests {
                     Joined::Single { .. } => assert_eq!(n, 13),
                 }
             }
-            assert_eq!(doubler.batches.lock().unwrap().iter().map(Vec::len).max(), Some(largest));
+            assert_eq!(
+                doubler.batches.lock().unwrap().iter().map(Vec::len).max(),
+                Some(largest)
+            );
         }
     }
 
@@ -250,8 +289,14 @@ mod tests {
             let doubler = Doubler::new();
             doubler.combiner.state().expected = (6, Instant::now() + Duration::from_secs(1));
             join_all((0..arriving).map(|n| doubler.call(n, 1))).await;
-            assert_eq!(*doubler.batches.lock().unwrap(), [Vec::from_iter(0..arriving)]);
-            assert!(matches!(doubler.call(1, 1).now_or_never(), Some(Joined::Single { .. })));
+            assert_eq!(
+                *doubler.batches.lock().unwrap(),
+                [Vec::from_iter(0..arriving)]
+            );
+            assert!(matches!(
+                doubler.call(1, 1).now_or_never(),
+                Some(Joined::Single { .. })
+            ));
         }
     }
 

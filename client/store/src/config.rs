@@ -53,15 +53,29 @@ impl TryFrom<ClientFile> for ClientConfig {
     type Error = &'static str;
 
     fn try_from(file: ClientFile) -> Result<Self, Self::Error> {
-        let ClientFile { identity_dir, metadata, timeout, timeout_ms, chain } = file;
+        let ClientFile {
+            identity_dir,
+            metadata,
+            timeout,
+            timeout_ms,
+            chain,
+        } = file;
         if timeout.is_some() && timeout_ms.is_some() {
             return Err("`timeout_ms` and `timeout` are the same setting; remove `timeout_ms`");
         }
         if identity_dir.is_none() && !metadata.is_empty() {
             return Err("missing field `identity_dir`");
         }
-        let timeout_ms = timeout.map(|Timeout(ms)| ms).or(timeout_ms).unwrap_or_else(default_timeout_ms);
-        Ok(Self { identity_dir: identity_dir.unwrap_or_default(), metadata, timeout_ms, chain })
+        let timeout_ms = timeout
+            .map(|Timeout(ms)| ms)
+            .or(timeout_ms)
+            .unwrap_or_else(default_timeout_ms);
+        Ok(Self {
+            identity_dir: identity_dir.unwrap_or_default(),
+            metadata,
+            timeout_ms,
+            chain,
+        })
     }
 }
 
@@ -72,7 +86,12 @@ fn default_timeout_ms() -> u64 {
 impl ClientConfig {
     /// Creates a configuration with the default timeout and no ledger.
     pub fn new(identity_dir: PathBuf, metadata: Vec<MetadataAddress>) -> Self {
-        Self { identity_dir, metadata, timeout_ms: default_timeout_ms(), chain: None }
+        Self {
+            identity_dir,
+            metadata,
+            timeout_ms: default_timeout_ms(),
+            chain: None,
+        }
     }
 
     /// Renders the configuration as the text of a `client.toml`.
@@ -97,10 +116,17 @@ impl ClientConfig {
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut config: Self = config::load_file(path)?;
         config::beside(path, &mut config.identity_dir);
-        config.chain.iter_mut().for_each(|chain| chain.resolve(path));
+        config
+            .chain
+            .iter_mut()
+            .for_each(|chain| chain.resolve(path));
         if config.metadata.is_empty() && config.chain.is_none() {
-            let why = "`metadata` lists no metadata nodes, and there is no `[chain]` section".to_string();
-            return Err(ConfigError::Invalid { path: path.display().to_string(), why });
+            let why =
+                "`metadata` lists no metadata nodes, and there is no `[chain]` section".to_string();
+            return Err(ConfigError::Invalid {
+                path: path.display().to_string(),
+                why,
+            });
         }
         Ok(config)
     }
@@ -113,7 +139,10 @@ impl ClientConfig {
     pub fn load_for_store(path: &Path) -> Result<Self, ConfigError> {
         let config = Self::load(path)?;
         if config.metadata.is_empty() {
-            return Err(ConfigError::Invalid { path: path.display().to_string(), why: CHAIN_ONLY.into() });
+            return Err(ConfigError::Invalid {
+                path: path.display().to_string(),
+                why: CHAIN_ONLY.into(),
+            });
         }
         Ok(config)
     }
@@ -125,6 +154,8 @@ impl ClientConfig {
     ///
     /// [`ClientError::Identity`] if the files in `identity_dir` are unreadable or malformed.
     pub fn certificate_left(&self) -> Result<Duration, ClientError> {
-        Ok(Identity::load(&self.identity_dir)?.peer().remaining(wmall_base::clock::now_ms()))
+        Ok(Identity::load(&self.identity_dir)?
+            .peer()
+            .remaining(wmall_base::clock::now_ms()))
     }
 }

@@ -25,11 +25,22 @@ fn info(buyer: &AccountId) -> Vec<u8> {
 }
 
 fn object(buyer: &AccountId, file: &dyn Citation) -> Result<(BucketName, ObjectName), ClientError> {
-    let name = Hex(blake3::derive_key("wmall 2026 address name v1", &[buyer.0, file.digest()].concat()));
-    file.bucket().parse().ok().zip(format!("addresses/{name}").parse().ok()).ok_or_else(|| {
-        let hint = "the merchant names a bucket with `wmall mall open --address-bucket`";
-        error(ErrorCode::BadRequest, "the shop takes no delivery addresses", hint)
-    })
+    let name = Hex(blake3::derive_key(
+        "wmall 2026 address name v1",
+        &[buyer.0, file.digest()].concat(),
+    ));
+    file.bucket()
+        .parse()
+        .ok()
+        .zip(format!("addresses/{name}").parse().ok())
+        .ok_or_else(|| {
+            let hint = "the merchant names a bucket with `wmall mall open --address-bucket`";
+            error(
+                ErrorCode::BadRequest,
+                "the shop takes no delivery addresses",
+                hint,
+            )
+        })
 }
 
 /// The ciphertext of an address. A `SealedAddress` dereferences to it.
@@ -46,10 +57,19 @@ impl AddressFile {
     /// # Errors
     ///
     /// `OutOfBounds` unless the text has 1 to 1,024 bytes. `BadRequest` if the shop takes no addresses.
-    pub fn seal(bucket: &str, key: [u8; 32], buyer: AccountId, text: &str) -> Result<Self, ClientError> {
+    pub fn seal(
+        bucket: &str,
+        key: [u8; 32],
+        buyer: AccountId,
+        text: &str,
+    ) -> Result<Self, ClientError> {
         if !(1..=MAX_ADDRESS).contains(&text.trim().len()) {
             let reason = format!("a delivery address has 1 to {MAX_ADDRESS} bytes");
-            return Err(error(ErrorCode::OutOfBounds, reason, "give only what the parcel's label needs"));
+            return Err(error(
+                ErrorCode::OutOfBounds,
+                reason,
+                "give only what the parcel's label needs",
+            ));
         }
         let bytes = hpke::seal(key, &info(&buyer), text.trim().as_bytes()).ok_or_else(|| {
             error(
@@ -58,7 +78,11 @@ impl AddressFile {
                 "the merchant must run `wmall mall open --new-address-key`",
             )
         })?;
-        let file = Self { buyer, bucket: bucket.into(), bytes };
+        let file = Self {
+            buyer,
+            bucket: bucket.into(),
+            bytes,
+        };
         object(&buyer, &file).map(|_| file)
     }
 
@@ -67,7 +91,11 @@ impl AddressFile {
     /// # Errors
     ///
     /// `BadRequest` unless it is the one that `delivery` cites, and no longer than an address.
-    pub fn cited(buyer: AccountId, delivery: &impl Citation, bytes: Vec<u8>) -> Result<Self, ClientError> {
+    pub fn cited(
+        buyer: AccountId,
+        delivery: &impl Citation,
+        bytes: Vec<u8>,
+    ) -> Result<Self, ClientError> {
         if bytes.len() > MAX_ADDRESS + hpke::OVERHEAD || blake3::hash(&bytes) != delivery.digest() {
             return Err(error(
                 ErrorCode::BadRequest,
@@ -75,7 +103,11 @@ impl AddressFile {
                 "send that ciphertext",
             ));
         }
-        Ok(Self { buyer, bucket: delivery.bucket().into(), bytes })
+        Ok(Self {
+            buyer,
+            bucket: delivery.bucket().into(),
+            bytes,
+        })
     }
 
     /// Returns the ciphertext.
@@ -90,8 +122,16 @@ impl AddressFile {
     /// `Denied` if none of them opens it.
     pub fn open(&self, secrets: &[AddressSecret]) -> Result<String, ClientError> {
         let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
-        let text = secrets.iter().find_map(|secret| open(&self.bytes, &self.buyer, secret));
-        text.ok_or_else(|| error(ErrorCode::Denied, "this secret does not open the address", hint))
+        let text = secrets
+            .iter()
+            .find_map(|secret| open(&self.bytes, &self.buyer, secret));
+        text.ok_or_else(|| {
+            error(
+                ErrorCode::Denied,
+                "this secret does not open the address",
+                hint,
+            )
+        })
     }
 }
 
@@ -116,8 +156,13 @@ impl Client {
     ///
     /// As [`Client::put`].
     pub async fn put_address(&self, address: &AddressFile) -> Result<(), ClientError> {
-        let options = PutOptions { object: Some(object(&address.buyer, address)?), ..PutOptions::default() };
-        self.put(&mut address.bytes.as_slice(), &options).await.map(drop)
+        let options = PutOptions {
+            object: Some(object(&address.buyer, address)?),
+            ..PutOptions::default()
+        };
+        self.put(&mut address.bytes.as_slice(), &options)
+            .await
+            .map(drop)
     }
 
     /// Returns the address of a mall `Order`, or `None` if the order has none or the address was deleted. The text
@@ -144,7 +189,10 @@ impl Client {
         order: &impl Citing,
         secrets: &[AddressSecret],
     ) -> Result<Option<String>, ClientError> {
-        self.sealed_address(order).await?.map(|file| file.open(secrets)).transpose()
+        self.sealed_address(order)
+            .await?
+            .map(|file| file.open(secrets))
+            .transpose()
     }
 
     /// Like [`Self::address`], without decrypting.
@@ -152,14 +200,24 @@ impl Client {
     /// # Errors
     ///
     /// `Corrupt` if the object is not the one that the order cites.
-    pub async fn sealed_address(&self, order: &impl Citing) -> Result<Option<AddressFile>, ClientError> {
-        let Some((buyer, delivery)) = order.citation() else { return Ok(None) };
+    pub async fn sealed_address(
+        &self,
+        order: &impl Citing,
+    ) -> Result<Option<AddressFile>, ClientError> {
+        let Some((buyer, delivery)) = order.citation() else {
+            return Ok(None);
+        };
         let (bucket, name) = object(&buyer, delivery)?;
-        let bytes =
-            match self.read(&Source::Object(bucket, name), (MAX_ADDRESS + hpke::OVERHEAD) as u64).await {
-                Err(missing) if missing.code() == ErrorCode::NotFound => return Ok(None),
-                read => read?,
-            };
+        let bytes = match self
+            .read(
+                &Source::Object(bucket, name),
+                (MAX_ADDRESS + hpke::OVERHEAD) as u64,
+            )
+            .await
+        {
+            Err(missing) if missing.code() == ErrorCode::NotFound => return Ok(None),
+            read => read?,
+        };
         if blake3::hash(&bytes) != delivery.digest() {
             return Err(error(
                 ErrorCode::Corrupt,
@@ -167,7 +225,11 @@ impl Client {
                 "reject the order",
             ));
         }
-        Ok(Some(AddressFile { buyer, bucket: delivery.bucket().into(), bytes }))
+        Ok(Some(AddressFile {
+            buyer,
+            bucket: delivery.bucket().into(),
+            bytes,
+        }))
     }
 
     /// Deletes an address. Returns false if it was not stored. Only the `admin` scope can purge, so for other callers
@@ -209,9 +271,22 @@ mod tests {
         let delivery = seal(" 1 High St\n").unwrap();
         let bytes = delivery.bytes.clone();
         assert_eq!(open(&bytes, &buyer, &secret).as_deref(), Some("1 High St"));
-        assert_eq!([open(&bytes, &stranger, &secret), open(&bytes, &buyer, &other)], [None, None]);
+        assert_eq!(
+            [
+                open(&bytes, &stranger, &secret),
+                open(&bytes, &buyer, &other)
+            ],
+            [None, None]
+        );
         assert!((0..bytes.len()).all(|length| open(&bytes[..length], &buyer, &secret).is_none()));
-        assert_ne!(object(&buyer, &delivery).unwrap(), object(&stranger, &delivery).unwrap());
-        assert!(["", &"x".repeat(1025)].iter().all(|text| seal(text).is_err()));
+        assert_ne!(
+            object(&buyer, &delivery).unwrap(),
+            object(&stranger, &delivery).unwrap()
+        );
+        assert!(
+            ["", &"x".repeat(1025)]
+                .iter()
+                .all(|text| seal(text).is_err())
+        );
     }
 }

@@ -82,7 +82,12 @@ impl Store {
     /// # Errors
     ///
     /// Fails like [`Client::add_member`].
-    pub async fn add_member(&self, id: u64, name: NodeName, address: SocketAddr) -> Result<(), ClientError> {
+    pub async fn add_member(
+        &self,
+        id: u64,
+        name: NodeName,
+        address: SocketAddr,
+    ) -> Result<(), ClientError> {
         self.0.add_member(id, name, address.into()).await
     }
 

@@ -19,8 +19,13 @@ impl Client {
         name: &ObjectName,
         max_bytes: u64,
     ) -> Result<(Option<Vec<u8>>, Condition), ClientError> {
-        let download = match self.get(&Source::Object(bucket.clone(), name.clone()), None).await {
-            Err(missing) if missing.code() == ErrorCode::NotFound => return Ok((None, Condition::Absent)),
+        let download = match self
+            .get(&Source::Object(bucket.clone(), name.clone()), None)
+            .await
+        {
+            Err(missing) if missing.code() == ErrorCode::NotFound => {
+                return Ok((None, Condition::Absent));
+            }
             found => found?,
         };
         if download.size() > max_bytes {

@@ -14,7 +14,8 @@ use wmall_proto::health::{GatewayReport, GatewayStatus};
 use wmall_proto::identity::Scope;
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
 use wmall_proto::rpc::{
-    DataRequest, MetadataRequest, NameCommand, Query, QueryReply, ReadRequest, Response, UserCommand,
+    DataRequest, MetadataRequest, NameCommand, Query, QueryReply, ReadRequest, Response,
+    UserCommand,
 };
 use wmall_proto::{BucketName, NodeName, ObjectName, PoolId, UploadId};
 
@@ -39,9 +40,19 @@ impl Client {
         scopes: Vec<Scope>,
         ttl: Option<Duration>,
     ) -> Result<(KeyId, Secret), ClientError> {
-        let (id, secret) = (KeyId(wmall_base::random::bytes()), Secret(wmall_base::random::bytes()));
+        let (id, secret) = (
+            KeyId(wmall_base::random::bytes()),
+            Secret(wmall_base::random::bytes()),
+        );
         let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
-        self.administer(UserCommand::CreateKey { id, secret: secret.clone(), user, scopes, ttl_ms }).await?;
+        self.administer(UserCommand::CreateKey {
+            id,
+            secret: secret.clone(),
+            user,
+            scopes,
+            ttl_ms,
+        })
+        .await?;
         Ok((id, secret))
     }
 
@@ -54,8 +65,10 @@ impl Client {
     pub async fn keys(&self) -> Result<Vec<AccessKey>, ClientError> {
         let mut all: Vec<AccessKey> = Vec::new();
         loop {
-            let QueryReply::Keys(page, more) =
-                self.inner.read(Query::Keys(all.last().map(|key| key.id))).await?
+            let QueryReply::Keys(page, more) = self
+                .inner
+                .read(Query::Keys(all.last().map(|key| key.id)))
+                .await?
             else {
                 return Err(unexpected().into());
             };
@@ -89,14 +102,23 @@ impl Client {
         ttl: Option<Duration>,
     ) -> Result<(), ClientError> {
         let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
-        self.administer(UserCommand::ImportKey { key, user, scopes, ttl_ms }).await
+        self.administer(UserCommand::ImportKey {
+            key,
+            user,
+            scopes,
+            ttl_ms,
+        })
+        .await
     }
 
     /// Returns the ids that the clients of imported keys use, by the ids that [`Client::keys`] lists.
     pub async fn imported_keys(&self) -> Result<BTreeMap<KeyId, String>, ClientError> {
         let mut all = BTreeMap::new();
         loop {
-            match self.read_if_known(Query::ImportedKeys(all.keys().next_back().copied())).await? {
+            match self
+                .read_if_known(Query::ImportedKeys(all.keys().next_back().copied()))
+                .await?
+            {
                 Some(QueryReply::ImportedKeys(names)) if !names.is_empty() => {
                     all.extend(names.into_iter().map(|name| (KeyId::of_name(&name), name)))
                 }
@@ -121,7 +143,8 @@ impl Client {
 
     /// Sets whether anonymous callers of a gateway may read and list a bucket.
     pub async fn set_public(&self, bucket: BucketName, public: bool) -> Result<(), ClientError> {
-        self.administer(UserCommand::SetPublic(bucket, public)).await
+        self.administer(UserCommand::SetPublic(bucket, public))
+            .await
     }
 
     /// Returns whether a bucket is public.
@@ -144,7 +167,10 @@ impl Client {
         if self.inner.acting_for.is_some() {
             keys?;
         }
-        Ok(ResolvedObject { attributes, ..found })
+        Ok(ResolvedObject {
+            attributes,
+            ..found
+        })
     }
 
     /// Like [`Client::list_delimited`], with each object's stored ETag. An empty delimiter groups nothing.
@@ -186,12 +212,19 @@ impl Client {
         self.inner.need_map_and_time().await?;
         let attributes = self.inner.place(&bucket).await?.seal(attributes)?;
         let id = UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes());
-        self.name(NameCommand::BeginMultipart(bucket, name, id, attributes)).await.map(|()| id)
+        self.name(NameCommand::BeginMultipart(bucket, name, id, attributes))
+            .await
+            .map(|()| id)
     }
 
     /// Aborts a multipart upload.
-    pub async fn abort_multipart(&self, bucket: BucketName, upload: Multipart) -> Result<(), ClientError> {
-        self.name(NameCommand::AbortMultipart(bucket, upload.name, upload.id)).await
+    pub async fn abort_multipart(
+        &self,
+        bucket: BucketName,
+        upload: Multipart,
+    ) -> Result<(), ClientError> {
+        self.name(NameCommand::AbortMultipart(bucket, upload.name, upload.id))
+            .await
     }
 
     /// Returns up to 1,000 unfinished multipart uploads, and whether more follow.
@@ -201,7 +234,15 @@ impl Client {
         prefix: String,
         after: Option<Multipart>,
     ) -> Result<(Vec<Multipart>, bool), ClientError> {
-        match self.inner.read(Query::Multiparts { bucket, prefix, after }).await? {
+        match self
+            .inner
+            .read(Query::Multiparts {
+                bucket,
+                prefix,
+                after,
+            })
+            .await?
+        {
             QueryReply::Multiparts(uploads, more) => Ok((uploads, more)),
             _ => Err(unexpected().into()),
         }
@@ -217,11 +258,19 @@ impl Client {
     ) -> Result<(Attributes, Vec<Part>, bool), ClientError> {
         match self
             .inner
-            .read(Query::Parts { bucket: bucket.clone(), upload: upload.clone(), after, limit })
+            .read(Query::Parts {
+                bucket: bucket.clone(),
+                upload: upload.clone(),
+                after,
+                limit,
+            })
             .await?
         {
             QueryReply::Parts(attributes, mut parts, more) => {
-                let all = parts.iter().map(|part| &part.attributes).chain([&attributes]);
+                let all = parts
+                    .iter()
+                    .map(|part| &part.attributes)
+                    .chain([&attributes]);
                 let etags = Vec::from_iter(all.map(|one| one.etag.as_str()));
                 let place = self.inner.place_for(&bucket, &etags).await?;
                 for part in &mut parts {
@@ -232,7 +281,8 @@ impl Client {
                         file: part.file,
                     };
                     place.correct(&mut part.size);
-                    part.attributes = place.open(std::mem::take(&mut part.attributes), Some(subject))?;
+                    part.attributes =
+                        place.open(std::mem::take(&mut part.attributes), Some(subject))?;
                 }
                 Ok((place.open(attributes, None)?, parts, more))
             }
@@ -251,7 +301,11 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Bytes, ClientError> {
-        Ok(self.read_chunk_parts(pool, file, number).await?.concat().into())
+        Ok(self
+            .read_chunk_parts(pool, file, number)
+            .await?
+            .concat()
+            .into())
     }
 
     /// Like [`Client::read_chunk`], but returns the buffers in which the chunk arrived.
@@ -275,14 +329,30 @@ impl Client {
 
     /// Reads and verifies one 64 KiB leaf of a chunk. Makes a single attempt, and only in a replicated pool; after
     /// `None`, use [`Client::read_chunk`].
-    pub async fn read_leaf(&self, pool: PoolId, file: &Manifest, number: usize, leaf: u32) -> Option<Bytes> {
+    pub async fn read_leaf(
+        &self,
+        pool: PoolId,
+        file: &Manifest,
+        number: usize,
+        leaf: u32,
+    ) -> Option<Bytes> {
         file.chunks().get(number)?;
         let ((chunk, origin), length) = (Origin::chunk(file, number), file.chunk_length(number));
         let (map, offset) = (&self.inner.map, leaf.checked_mul(LEAF as u32)?);
         let topology = map.topology();
-        let scheme = Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;
-        let slots = map.places(&topology, topology.row_of(pool, &chunk)?.1, scheme.first_slot(&chunk));
-        let slot = self.inner.nearest_first(slots).await.into_iter().find(|slot| !slot.silent)?;
+        let scheme =
+            Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;
+        let slots = map.places(
+            &topology,
+            topology.row_of(pool, &chunk)?.1,
+            scheme.first_slot(&chunk),
+        );
+        let slot = self
+            .inner
+            .nearest_first(slots)
+            .await
+            .into_iter()
+            .find(|slot| !slot.silent)?;
         let read = DataRequest::ReadLeaf(ReadRequest {
             pool,
             chunk,
@@ -292,7 +362,12 @@ impl Client {
             length,
         });
         let read = showing(self.inner.pass(origin).await.ok()?, read);
-        match self.inner.endpoint.call(&slot.target, &read, LEAF_TIMEOUT).await {
+        match self
+            .inner
+            .endpoint
+            .call(&slot.target, &read, LEAF_TIMEOUT)
+            .await
+        {
             Ok(Response::Leaf(proof)) if verify_slice(&chunk.0, length, leaf, &proof) => {
                 Some(proof.bytes.into())
             }

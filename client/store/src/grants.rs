@@ -24,7 +24,13 @@ pub(crate) struct Origin {
 impl Origin {
     /// Returns a chunk of a file with its origin.
     pub(crate) fn chunk(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
-        (manifest.chunks()[number], Self { file: manifest.id(), number: number as u64 })
+        (
+            manifest.chunks()[number],
+            Self {
+                file: manifest.id(),
+                number: number as u64,
+            },
+        )
     }
 
     /// Returns the number of the first chunk in this chunk's grant.
@@ -62,23 +68,41 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Returns a request to a data node with its passes, if there are any.
 pub(crate) fn showing(passes: impl IntoIterator<Item = Pass>, request: DataRequest) -> Request {
     let passes = Vec::from_iter(passes);
-    if passes.is_empty() { request.into() } else { Request::Granted(passes, request) }
+    if passes.is_empty() {
+        request.into()
+    } else {
+        Request::Granted(passes, request)
+    }
 }
 
 impl Grants {
     pub(crate) fn new(role: Role) -> Self {
         let (are_enforced, cache, requesting) = Default::default();
-        Self { applies: needs_grant(role), are_enforced, cache, requesting }
+        Self {
+            applies: needs_grant(role),
+            are_enforced,
+            cache,
+            requesting,
+        }
     }
 
     /// Returns an empty cache for another caller of the same cluster.
     pub(crate) fn sibling(&self) -> Self {
         let (cache, requesting) = Default::default();
-        Self { applies: self.applies, are_enforced: self.are_enforced.clone(), cache, requesting }
+        Self {
+            applies: self.applies,
+            are_enforced: self.are_enforced.clone(),
+            cache,
+            requesting,
+        }
     }
 
     pub(crate) fn are_enforced(&self) -> Option<bool> {
-        if self.applies { *lock(&self.are_enforced) } else { Some(false) }
+        if self.applies {
+            *lock(&self.are_enforced)
+        } else {
+            Some(false)
+        }
     }
 
     pub(crate) fn set_enforced(&self, are_enforced: bool) {
@@ -87,7 +111,10 @@ impl Grants {
 
     pub(crate) fn cached(&self, origin: Origin) -> Option<Pass> {
         let key = (origin.file, origin.first());
-        lock(&self.cache).generations.iter().find_map(|grants| origin.pass_in(grants.get(&key)?))
+        lock(&self.cache)
+            .generations
+            .iter()
+            .find_map(|grants| origin.pass_in(grants.get(&key)?))
     }
 
     pub(crate) fn insert(&self, first: u64, grant: Grant) {
@@ -105,7 +132,10 @@ impl Grants {
     pub(crate) fn reject(&self, origin: Origin, pass: Option<Pass>) -> bool {
         let key = (origin.file, origin.first());
         for grants in &mut lock(&self.cache).generations {
-            if grants.get(&key).is_some_and(|grant| origin.pass_in(grant) == pass) {
+            if grants
+                .get(&key)
+                .is_some_and(|grant| origin.pass_in(grant) == pass)
+            {
                 grants.remove(&key);
             }
         }
@@ -134,7 +164,9 @@ impl Grants {
 
     /// Caches the grants that came with a response, and returns the response without them.
     pub(crate) fn receive(&self, response: Response) -> Result<Response, RpcError> {
-        let Response::Granted(inner, grants) = response else { return Ok(response) };
+        let Response::Granted(inner, grants) = response else {
+            return Ok(response);
+        };
         grants.into_iter().for_each(|grant| self.insert(0, grant));
         codec::decode(&inner).map_err(RpcError::internal)
     }

@@ -31,7 +31,12 @@ impl Client {
         wait_for_layout: bool,
     ) -> Result<JoinToken, ClientError> {
         let mut metadata = Vec::new();
-        for answer in self.inner.members.call_each(&MetadataRequest::JoinAddress.into()).await? {
+        for answer in self
+            .inner
+            .members
+            .call_each(&MetadataRequest::JoinAddress.into())
+            .await?
+        {
             match answer {
                 Response::JoinAddress(address) => metadata.extend(address),
                 _ => return Err(unexpected().into()),
@@ -53,7 +58,15 @@ impl Client {
         };
         let ttl_ms = ttl.as_millis() as u64;
         let id = token.id();
-        self.administer(UserCommand::CreateToken { id, role, name, scopes, ttl_ms, wait_for_layout }).await?;
+        self.administer(UserCommand::CreateToken {
+            id,
+            role,
+            name,
+            scopes,
+            ttl_ms,
+            wait_for_layout,
+        })
+        .await?;
         Ok(token)
     }
 
@@ -65,7 +78,12 @@ impl Client {
     /// `Unsupported` if no responding metadata node has a dashboard.
     pub async fn dashboards(&self) -> Result<Vec<String>, ClientError> {
         let mut links = Vec::new();
-        for answer in self.inner.members.call_each(&MetadataRequest::OpenDashboard.into()).await? {
+        for answer in self
+            .inner
+            .members
+            .call_each(&MetadataRequest::OpenDashboard.into())
+            .await?
+        {
             match answer {
                 Response::Dashboard(link) => links.extend(link),
                 _ => return Err(unexpected().into()),
@@ -89,8 +107,12 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn tokens(&self) -> Result<Vec<TokenRecord>, ClientError> {
-        let (of_gateways, mut all) =
-            (self.supports_gateways().await?.then_some(Query::GatewayTokens), Vec::new());
+        let (of_gateways, mut all) = (
+            self.supports_gateways()
+                .await?
+                .then_some(Query::GatewayTokens),
+            Vec::new(),
+        );
         for query in std::iter::once(Query::Tokens).chain(of_gateways) {
             let QueryReply::Tokens(tokens) = self.inner.read(query).await? else {
                 return Err(unexpected().into());
@@ -119,7 +141,11 @@ impl Client {
     /// full.
     pub async fn revoke(&self, name: NodeName, role: Option<Role>) -> Result<Actor, ClientError> {
         let command = UserCommand::Revoke { name, role };
-        match self.inner.command(|request| MetadataRequest::Administer { request, command }).await? {
+        match self
+            .inner
+            .command(|request| MetadataRequest::Administer { request, command })
+            .await?
+        {
             Response::Revoked(actor) => Ok(actor),
             _ => Err(unexpected().into()),
         }
@@ -161,7 +187,11 @@ impl Client {
     /// # Errors
     ///
     /// Only the [common errors](Client#errors).
-    pub async fn audit_log(&self, first: u64, limit: u32) -> Result<(Vec<AuditRecord>, bool), ClientError> {
+    pub async fn audit_log(
+        &self,
+        first: u64,
+        limit: u32,
+    ) -> Result<(Vec<AuditRecord>, bool), ClientError> {
         match self.inner.read(Query::Audit { first, limit }).await? {
             QueryReply::Audit { lines, more } => Ok((lines, more)),
             _ => Err(unexpected().into()),

@@ -28,14 +28,21 @@ pub(crate) fn unreadable(path: &Path, why: impl std::fmt::Display) -> RpcError {
 /// Reads a file of at most 1 MiB, if it exists.
 pub(crate) fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, RpcError> {
     let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| io::copy(&mut io::Read::take(file, 1 << 20), &mut bytes)) {
+    match File::open(path).and_then(|file| io::copy(&mut io::Read::take(file, 1 << 20), &mut bytes))
+    {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(|_| Some(bytes)).map_err(|why| unreadable(path, why)),
+        read => read
+            .map(|_| Some(bytes))
+            .map_err(|why| unreadable(path, why)),
     }
 }
 
 /// Says why `next` is no successor of `known`. Secrets are compared only if `key` opens both.
-pub(crate) fn conflict(known: &Keyring, next: &Keyring, key: Option<&ReaderKey>) -> Option<&'static str> {
+pub(crate) fn conflict(
+    known: &Keyring,
+    next: &Keyring,
+    key: Option<&ReaderKey>,
+) -> Option<&'static str> {
     if known == next {
         return None;
     }
@@ -60,7 +67,10 @@ pub(crate) struct KeyringCopy<'a> {
 
 impl<'a> KeyringCopy<'a> {
     pub(crate) fn of(identity_dir: &Path, bucket: &'a BucketName) -> Self {
-        Self { directory: identity_dir.join("keyrings"), bucket }
+        Self {
+            directory: identity_dir.join("keyrings"),
+            bucket,
+        }
     }
 
     pub(crate) fn path(&self) -> PathBuf {
@@ -78,7 +88,10 @@ impl<'a> KeyringCopy<'a> {
     /// Excludes other processes with this identity, until the result is dropped.
     fn lock(&self) -> io::Result<File> {
         fs::create_dir_all(&self.directory)?;
-        let file = File::options().append(true).create(true).open(self.directory.join(".lock"))?;
+        let file = File::options()
+            .append(true)
+            .create(true)
+            .open(self.directory.join(".lock"))?;
         file.lock().map(|()| file)
     }
 
@@ -98,7 +111,11 @@ impl<'a> KeyringCopy<'a> {
 
     /// Saves a keyring under a name that depends on its content, and returns the path.
     pub(crate) fn archive(&self, bytes: &[u8]) -> io::Result<PathBuf> {
-        let path = self.directory.join(format!("{}~{:.16}", self.bucket, blake3::hash(bytes).to_hex()));
+        let path = self.directory.join(format!(
+            "{}~{:.16}",
+            self.bucket,
+            blake3::hash(bytes).to_hex()
+        ));
         fs::create_dir_all(&self.directory)?;
         write(&path, bytes).map(|()| path)
     }

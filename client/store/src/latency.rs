@@ -59,7 +59,13 @@ impl Latency {
 
     /// Records a read that was cancelled after `took` because its hedge was faster. Its full duration is
     /// unknown, so it can only raise the disk's average and is not a sample for the percentile.
-    pub(crate) fn record_cancelled_sample(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
+    pub(crate) fn record_cancelled_sample(
+        &mut self,
+        disk: DiskId,
+        bytes: u32,
+        took: Duration,
+        now: Instant,
+    ) {
         let seconds = scaled(took, bytes);
         if self.disks.get(&disk).is_none_or(|d| d.mean < seconds) {
             self.weigh(disk, seconds, now);
@@ -67,7 +73,10 @@ impl Latency {
     }
 
     fn weigh(&mut self, disk: DiskId, seconds: f64, now: Instant) {
-        let known = self.disks.entry(disk).or_insert(Disk { mean: seconds, noted: now });
+        let known = self.disks.entry(disk).or_insert(Disk {
+            mean: seconds,
+            noted: now,
+        });
         known.mean += WEIGHT * (seconds - known.mean);
         known.noted = now;
     }
@@ -79,19 +88,27 @@ impl Latency {
             return MAX_HEDGE_DELAY;
         }
         let mut times: Vec<f64> = self.recent.iter().copied().collect();
-        let p95 = *times.select_nth_unstable_by((self.recent.len() - 1) * 95 / 100, f64::total_cmp).1;
+        let p95 = *times
+            .select_nth_unstable_by((self.recent.len() - 1) * 95 / 100, f64::total_cmp)
+            .1;
         let seconds = p95 * f64::from(bytes.div_ceil(1 << 20).max(1));
         Duration::from_secs_f64(seconds).clamp(MIN_HEDGE_DELAY, MAX_HEDGE_DELAY)
     }
 
     /// Returns whether a disk is much slower than the others.
     pub(crate) fn is_slow(&self, disk: DiskId, now: Instant) -> bool {
-        let Some(own) = self.disks.get(&disk) else { return false };
+        let Some(own) = self.disks.get(&disk) else {
+            return false;
+        };
         if now.saturating_duration_since(own.noted) > RETRY {
             return false;
         }
-        let mut others: Vec<f64> =
-            self.disks.iter().filter(|(d, _)| **d != disk).map(|(_, d)| d.mean).collect();
+        let mut others: Vec<f64> = self
+            .disks
+            .iter()
+            .filter(|(d, _)| **d != disk)
+            .map(|(_, d)| d.mean)
+            .collect();
         if others.is_empty() {
             return false;
         }
@@ -108,12 +125,24 @@ mod tests {
     #[test]
     fn a_read_is_late_at_the_95th_percentile_within_bounds() {
         let (mut latency, now) = (Latency::default(), Instant::now());
-        assert_eq!(latency.hedge_delay(1000), MAX_HEDGE_DELAY, "nothing is known yet");
+        assert_eq!(
+            latency.hedge_delay(1000),
+            MAX_HEDGE_DELAY,
+            "nothing is known yet"
+        );
         for i in 0..100 {
-            latency.record(DiskId(i % 3), 1000, Duration::from_millis(20 + u64::from(i)), now);
+            latency.record(
+                DiskId(i % 3),
+                1000,
+                Duration::from_millis(20 + u64::from(i)),
+                now,
+            );
         }
         let late = latency.hedge_delay(1000);
-        assert!(Duration::from_millis(113) < late && late < Duration::from_millis(117), "{late:?}");
+        assert!(
+            Duration::from_millis(113) < late && late < Duration::from_millis(117),
+            "{late:?}"
+        );
         assert_eq!(latency.hedge_delay(16 << 20), MAX_HEDGE_DELAY);
         (0..SAMPLES).for_each(|_| latency.record(DiskId(0), 1000, Duration::from_micros(50), now));
         assert_eq!(latency.hedge_delay(1000), MIN_HEDGE_DELAY);
@@ -133,7 +162,9 @@ mod tests {
         let now = Instant::now();
         let mut latency = three_that_are_fast(now);
         (0..20).for_each(|_| latency.record(DiskId(3), 1 << 20, Duration::from_millis(100), now));
-        let slow = (0..4).map(|n| latency.is_slow(DiskId(n), now)).collect::<Vec<_>>();
+        let slow = (0..4)
+            .map(|n| latency.is_slow(DiskId(n), now))
+            .collect::<Vec<_>>();
         assert_eq!(slow, [false, false, false, true]);
         (0..60).for_each(|_| latency.record(DiskId(3), 1 << 20, Duration::from_millis(5), now));
         assert!(!latency.is_slow(DiskId(3), now));
@@ -150,7 +181,11 @@ mod tests {
             latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(60), now)
         });
         assert!(latency.is_slow(DiskId(3), now));
-        assert_eq!(latency.hedge_delay(1 << 20), usual, "what is usual is what reads that ended took");
+        assert_eq!(
+            latency.hedge_delay(1 << 20),
+            usual,
+            "what is usual is what reads that ended took"
+        );
         assert!(!latency.is_slow(DiskId(3), now + RETRY + Duration::from_secs(1)));
         // A read that is cancelled early must not lower a slow disk's average.
         latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(1), now);

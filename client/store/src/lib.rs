@@ -45,7 +45,8 @@ pub use error::ClientError;
 pub use get::{Download, Source};
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
 pub use seal::{
-    FileKey, Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size,
+    FileKey, Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size,
+    sealed_size,
 };
 pub use sealed::KeyringChange;
 pub use store::{Client, Progress};

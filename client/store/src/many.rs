@@ -59,7 +59,9 @@ impl Client {
         let client = self.clone();
         in_order(files.map(move |(options, content)| {
             let (client, content): (_, Bytes) = (client.clone(), content.into());
-            (content.len(), async move { client.put(&mut &content[..], &options).await })
+            (content.len(), async move {
+                client.put(&mut &content[..], &options).await
+            })
         }))
     }
 
@@ -111,7 +113,9 @@ impl Client {
 }
 
 /// Runs jobs as tasks within the window, and yields their results in order. Each job states its size in bytes.
-fn in_order<T, F>(jobs: impl Stream<Item = (usize, F)>) -> impl Stream<Item = Result<T, ClientError>> + Unpin
+fn in_order<T, F>(
+    jobs: impl Stream<Item = (usize, F)>,
+) -> impl Stream<Item = Result<T, ClientError>> + Unpin
 where
     T: Send + 'static,
     F: Future<Output = Result<T, ClientError>> + Send + 'static,
@@ -123,15 +127,24 @@ where
             && let Poll::Ready(Some((size, job))) = jobs.poll_next_unpin(context)
         {
             bytes += size;
-            running.push_back((size, AbortOnDropHandle::new(tokio::spawn(job.in_current_span()))));
+            running.push_back((
+                size,
+                AbortOnDropHandle::new(tokio::spawn(job.in_current_span())),
+            ));
         }
         let Some((size, task)) = running.front_mut() else {
-            return if jobs.is_done() { Poll::Ready(None) } else { Poll::Pending };
+            return if jobs.is_done() {
+                Poll::Ready(None)
+            } else {
+                Poll::Pending
+            };
         };
         let result = ready!(task.poll_unpin(context));
         bytes -= *size;
         running.pop_front();
-        Poll::Ready(Some(result.unwrap_or_else(|panic| Err(RpcError::internal(panic).into()))))
+        Poll::Ready(Some(
+            result.unwrap_or_else(|panic| Err(RpcError::internal(panic).into())),
+        ))
     })
 }
 
@@ -143,7 +156,11 @@ mod tests {
 
     #[tokio::test]
     async fn results_keep_their_order_and_the_input_is_read_only_within_the_window() {
-        for (size, window) in [(1, WINDOW_FILES), (WINDOW_BYTES / 4, 4), (2 * WINDOW_BYTES, 1)] {
+        for (size, window) in [
+            (1, WINDOW_FILES),
+            (WINDOW_BYTES / 4, 4),
+            (2 * WINDOW_BYTES, 1),
+        ] {
             let started = Cell::new(0);
             let job = |n: usize| {
                 started.set(n + 1);

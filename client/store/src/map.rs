@@ -74,24 +74,33 @@ impl TopologyCache {
 
     /// Returns whether the pool is known and stores whole replicas.
     pub(crate) fn is_replicated(&self, pool: PoolId) -> bool {
-        self.lock().topology.pools.get(&pool).is_some_and(|table| !table.pool.scheme.is_striped())
+        self.lock()
+            .topology
+            .pools
+            .get(&pool)
+            .is_some_and(|table| !table.pool.scheme.is_striped())
     }
 
     /// Returns the cluster's time in milliseconds since the Unix epoch, extrapolated from the last reading.
     /// Falls back to the local clock if there is no reading.
     pub(crate) fn now_ms(&self) -> u64 {
         let moved = |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
-        self.lock().time.map_or_else(wmall_base::clock::now_ms, moved)
+        self.lock()
+            .time
+            .map_or_else(wmall_base::clock::now_ms, moved)
     }
 
     /// Returns whether the last reading of the cluster's clock is more recent than `lately`.
     pub(crate) fn has_clock_reading_within(&self, lately: Duration) -> bool {
-        self.lock().time.is_some_and(|(_, at)| at.elapsed() < lately)
+        self.lock()
+            .time
+            .is_some_and(|(_, at)| at.elapsed() < lately)
     }
 
     /// Returns true to one caller after the last reading of the cluster's clock has reached `age`.
     pub(crate) fn claim_clock_refresh(&self, age: Duration) -> bool {
-        !self.has_clock_reading_within(age) && !std::mem::replace(&mut self.lock().is_time_requested, true)
+        !self.has_clock_reading_within(age)
+            && !std::mem::replace(&mut self.lock().is_time_requested, true)
     }
 
     /// Discards the last reading of the cluster's clock after it proved wrong.
@@ -100,7 +109,11 @@ impl TopologyCache {
     }
 
     pub(crate) fn update(&self, reply: TopologyReply) -> Result<(), RpcError> {
-        let topology = reply.topology.map(|map| map.decode()).transpose().map_err(RpcError::internal)?;
+        let topology = reply
+            .topology
+            .map(|map| map.decode())
+            .transpose()
+            .map_err(RpcError::internal)?;
         let mut known = self.lock();
         if let Some(topology) = topology
             && topology.version > known.topology.version
@@ -130,14 +143,18 @@ impl TopologyCache {
 
     /// Records the duration of a completed read.
     pub(crate) fn record_read(&self, disk: DiskId, bytes: u32, took: Duration) {
-        self.lock().latency.record(disk, bytes, took, Instant::now());
+        self.lock()
+            .latency
+            .record(disk, bytes, took, Instant::now());
     }
 
     /// Records a read that was cancelled after `took`. Ignores it if it had not yet reached the hedge delay.
     pub(crate) fn record_cancelled_read(&self, disk: DiskId, bytes: u32, took: Duration) {
         let mut known = self.lock();
         if took >= known.latency.hedge_delay(bytes) {
-            known.latency.record_cancelled_sample(disk, bytes, took, Instant::now());
+            known
+                .latency
+                .record_cancelled_sample(disk, bytes, took, Instant::now());
         }
     }
 
@@ -150,23 +167,38 @@ impl TopologyCache {
     /// ones.
     pub(crate) fn slots(&self, topology: &Topology, row: &PgRow) -> Vec<SlotTarget> {
         let known = self.lock();
-        let places = row.slots.iter().enumerate().map(|(slot, &disk)| (slot as u8, disk, false));
+        let places = row
+            .slots
+            .iter()
+            .enumerate()
+            .map(|(slot, &disk)| (slot as u8, disk, false));
         known.in_order(topology, places)
     }
 
     /// Lists the slots of a replica set for a reader. For a moving slot, the source disks come before the
     /// destination, which holds little data yet. `rotate` spreads readers across the slots.
-    pub(crate) fn places(&self, topology: &Topology, row: &PgRow, rotate: usize) -> Vec<SlotTarget> {
+    pub(crate) fn places(
+        &self,
+        topology: &Topology,
+        row: &PgRow,
+        rotate: usize,
+    ) -> Vec<SlotTarget> {
         let known = self.lock();
         let width = row.slots.len().max(1);
-        let places = (0..row.slots.len()).map(|i| (i + rotate) % width).flat_map(|slot| {
-            let sources = row.sources[slot].iter().map(move |source| (slot as u8, source.disk, true));
-            let moving = row.dirty_at[slot].is_some() && !row.sources[slot].is_empty();
-            sources.chain([(slot as u8, row.slots[slot], moving)])
-        });
+        let places = (0..row.slots.len())
+            .map(|i| (i + rotate) % width)
+            .flat_map(|slot| {
+                let sources = row.sources[slot]
+                    .iter()
+                    .map(move |source| (slot as u8, source.disk, true));
+                let moving = row.dirty_at[slot].is_some() && !row.sources[slot].is_empty();
+                sources.chain([(slot as u8, row.slots[slot], moving)])
+            });
         let mut places = known.in_order(topology, places);
         // Try the destination of a moving slot after the other responsive disks.
-        places.iter_mut().for_each(|p| p.is_filling = p.moving && row.slots.contains(&p.disk));
+        places
+            .iter_mut()
+            .for_each(|p| p.is_filling = p.moving && row.slots.contains(&p.disk));
         places.sort_by_key(|p| (p.silent, p.is_filling));
         places
     }
@@ -182,11 +214,20 @@ impl TopologyView {
         let target = |(slot, disk, moving): (u8, DiskId, bool)| {
             let node = topology.node_of(disk)?;
             let is_avoided = |whom| self.avoided.get(&whom).is_some_and(|&until| until > now);
-            let avoided = is_avoided(Avoided::Node(node.name.clone())) || is_avoided(Avoided::Disk(disk));
+            let avoided =
+                is_avoided(Avoided::Node(node.name.clone())) || is_avoided(Avoided::Disk(disk));
             let silent = avoided || !topology.trusts(disk) || self.suspects.contains(&node.name);
             let target = Target::data(&node.name, &node.address);
             let slow = self.latency.is_slow(disk, now);
-            Some(SlotTarget { slot, disk, target, silent, slow, moving, is_filling: false })
+            Some(SlotTarget {
+                slot,
+                disk,
+                target,
+                silent,
+                slow,
+                moving,
+                is_filling: false,
+            })
         };
         let mut slots: Vec<SlotTarget> = places.filter_map(target).collect();
         slots.sort_by_key(|s| (s.silent, s.slow));

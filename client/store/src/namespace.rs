@@ -2,7 +2,9 @@
 
 use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
-use wmall_proto::rpc::{Condition, MetadataRequest, NameCommand, Query, QueryReply, Reference, UserCommand};
+use wmall_proto::rpc::{
+    Condition, MetadataRequest, NameCommand, Query, QueryReply, Reference, UserCommand,
+};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, Pool, PoolName, Scheme};
 
 use crate::error::ClientError;
@@ -15,8 +17,18 @@ impl Client {
     ///
     /// `AlreadyExists` if the name is taken, `TooFewNodes` if the cluster is too small for the scheme,
     /// `OutOfBounds` for an invalid scheme or too many pools or placement groups.
-    pub async fn create_pool(&self, name: PoolName, scheme: Scheme, pg_bits: u8) -> Result<(), ClientError> {
-        self.administer(UserCommand::CreatePool { name, scheme, pg_bits }).await?;
+    pub async fn create_pool(
+        &self,
+        name: PoolName,
+        scheme: Scheme,
+        pg_bits: u8,
+    ) -> Result<(), ClientError> {
+        self.administer(UserCommand::CreatePool {
+            name,
+            scheme,
+            pg_bits,
+        })
+        .await?;
         Ok(self.inner.refresh().await?)
     }
 
@@ -54,7 +66,8 @@ impl Client {
         rules: BucketRules,
     ) -> Result<(), ClientError> {
         let pool = self.inner.pool(pool, None).await?.name;
-        self.administer(UserCommand::CreateBucket { name, pool, rules }).await
+        self.administer(UserCommand::CreateBucket { name, pool, rules })
+            .await
     }
 
     /// Changes a bucket's retention, undelete period or quotas.
@@ -62,12 +75,19 @@ impl Client {
     /// # Errors
     ///
     /// `NotFound` if the bucket does not exist, `Locked` if the change would shorten the retention.
-    pub async fn change_bucket(&self, name: BucketName, change: BucketChange) -> Result<(), ClientError> {
-        self.administer(UserCommand::ChangeBucket { name, change }).await
+    pub async fn change_bucket(
+        &self,
+        name: BucketName,
+        change: BucketChange,
+    ) -> Result<(), ClientError> {
+        self.administer(UserCommand::ChangeBucket { name, change })
+            .await
     }
 
     pub(crate) async fn name(&self, command: NameCommand) -> Result<(), ClientError> {
-        self.inner.command(|request| MetadataRequest::Name { request, command }).await?;
+        self.inner
+            .command(|request| MetadataRequest::Name { request, command })
+            .await?;
         Ok(())
     }
 
@@ -97,7 +117,13 @@ impl Client {
         condition: Condition,
         purge: bool,
     ) -> Result<(), ClientError> {
-        self.name(NameCommand::Remove { bucket, name, condition, purge }).await
+        self.name(NameCommand::Remove {
+            bucket,
+            name,
+            condition,
+            purge,
+        })
+        .await
     }
 
     /// Restores a removed object from a noncurrent `version`, or from the newest one if `version` is `None`.
@@ -112,7 +138,12 @@ impl Client {
         name: ObjectName,
         version: Option<u64>,
     ) -> Result<(), ClientError> {
-        self.name(NameCommand::Restore { bucket, name, version }).await
+        self.name(NameCommand::Restore {
+            bucket,
+            name,
+            version,
+        })
+        .await
     }
 
     /// Releases a file that was uploaded without a name. Unless `purge` is set, [`Client::repin`] can bring
@@ -142,8 +173,13 @@ impl Client {
     pub async fn purge_trash(&self, bucket: BucketName) -> Result<u64, ClientError> {
         let (mut count, mut after) = (0, None);
         loop {
-            let (page, more) = self.trash(bucket.clone(), String::new(), after, 1000).await?;
-            let versions: Vec<_> = page.into_iter().map(|entry| (entry.name, entry.version)).collect();
+            let (page, more) = self
+                .trash(bucket.clone(), String::new(), after, 1000)
+                .await?;
+            let versions: Vec<_> = page
+                .into_iter()
+                .map(|entry| (entry.name, entry.version))
+                .collect();
             after = versions.last().cloned();
             count += versions.len() as u64;
             if after.is_some() {
@@ -160,7 +196,11 @@ impl Client {
     /// # Errors
     ///
     /// As [`Client::purge_trash`].
-    pub async fn purge_versions(&self, bucket: &BucketName, name: &ObjectName) -> Result<(), ClientError> {
+    pub async fn purge_versions(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), ClientError> {
         self.purge_versions_of(bucket, name, None).await
     }
 
@@ -177,15 +217,24 @@ impl Client {
     ) -> Result<(), ClientError> {
         let mut after = None;
         loop {
-            let (mut page, more) = self.trash(bucket.clone(), name.to_string(), after, 1000).await?;
+            let (mut page, more) = self
+                .trash(bucket.clone(), name.to_string(), after, 1000)
+                .await?;
             after = page
                 .last()
                 .filter(|last| more && last.name == *name)
                 .map(|last| (name.clone(), last.version));
-            page.retain(|old| old.name == *name && file.is_none_or(|file| file == old.record.object.file));
+            page.retain(|old| {
+                old.name == *name && file.is_none_or(|file| file == old.record.object.file)
+            });
             if !page.is_empty() {
-                self.purge(bucket.clone(), page.into_iter().map(|old| (old.name, old.version)).collect())
-                    .await?;
+                self.purge(
+                    bucket.clone(),
+                    page.into_iter()
+                        .map(|old| (old.name, old.version))
+                        .collect(),
+                )
+                .await?;
             }
             if after.is_none() {
                 return Ok(());
@@ -232,9 +281,20 @@ impl Client {
         limit: u32,
     ) -> Result<(Vec<TrashEntry>, bool), ClientError> {
         let place = self.inner.place(&bucket).await?;
-        match self.inner.read(Query::Trash { bucket, prefix, after, limit }).await? {
+        match self
+            .inner
+            .read(Query::Trash {
+                bucket,
+                prefix,
+                after,
+                limit,
+            })
+            .await?
+        {
             QueryReply::Trash { mut entries, more } => {
-                entries.iter_mut().for_each(|entry| place.correct(&mut entry.record.object.size));
+                entries
+                    .iter_mut()
+                    .for_each(|entry| place.correct(&mut entry.record.object.size));
                 Ok((entries, more))
             }
             _ => Err(unexpected().into()),
@@ -249,7 +309,11 @@ impl Client {
     /// and `purge` is not set.
     pub async fn remove_bucket(&self, name: BucketName, purge: bool) -> Result<(), ClientError> {
         self.inner.buckets.forget(&name);
-        self.administer(UserCommand::RemoveBucket { name: name.clone(), purge }).await?;
+        self.administer(UserCommand::RemoveBucket {
+            name: name.clone(),
+            purge,
+        })
+        .await?;
         self.set_keyring_aside(&name).map(drop)
     }
 
@@ -262,7 +326,11 @@ impl Client {
         let mut all: Vec<Bucket> = Vec::new();
         loop {
             let after = all.last().map(|b| b.name.clone());
-            match self.inner.read(Query::Buckets { after, limit: 1000 }).await? {
+            match self
+                .inner
+                .read(Query::Buckets { after, limit: 1000 })
+                .await?
+            {
                 QueryReply::Buckets { buckets, more } => {
                     all.extend(buckets);
                     if !more {
@@ -315,11 +383,18 @@ impl Client {
         after: Option<ObjectName>,
         limit: u32,
     ) -> Result<(Vec<ObjectEntry>, bool), ClientError> {
-        let query = Query::Objects { bucket: bucket.clone(), prefix, after, limit };
+        let query = Query::Objects {
+            bucket: bucket.clone(),
+            prefix,
+            after,
+            limit,
+        };
         let (place, listed) = tokio::try_join!(self.inner.place(&bucket), self.inner.read(query))?;
         match listed {
             QueryReply::Objects { mut entries, more } => {
-                entries.iter_mut().for_each(|entry| place.correct(&mut entry.record.size));
+                entries
+                    .iter_mut()
+                    .for_each(|entry| place.correct(&mut entry.record.size));
                 Ok((entries, more))
             }
             _ => Err(unexpected().into()),
@@ -351,7 +426,9 @@ impl Client {
         let place = self.inner.place(&bucket).await?;
         match self.inner.read(query).await {
             Ok(QueryReply::Delimited { mut entries, more }) => {
-                entries.iter_mut().for_each(|entry| place.correct_entry(entry));
+                entries
+                    .iter_mut()
+                    .for_each(|entry| place.correct_entry(entry));
                 return Ok((entries, more));
             }
             Ok(_) => return Err(unexpected().into()),
@@ -359,12 +436,19 @@ impl Client {
             Err(error) if error.code == ErrorCode::BadRequest && !delimiter.is_empty() => {}
             Err(error) => return Err(error.into()),
         }
-        let (limit, mut entries, mut cursor) =
-            (limit.clamp(1, 1000) as usize, Vec::<ListEntry>::new(), after.clone());
+        let (limit, mut entries, mut cursor) = (
+            limit.clamp(1, 1000) as usize,
+            Vec::<ListEntry>::new(),
+            after.clone(),
+        );
         loop {
-            let (page, more) = self.list(bucket.clone(), prefix.into(), cursor, 1000).await?;
+            let (page, more) = self
+                .list(bucket.clone(), prefix.into(), cursor, 1000)
+                .await?;
             cursor = page.last().map(|object| object.name.clone());
-            let page = page.into_iter().map(|object| ListEntry::of(object, prefix, delimiter));
+            let page = page
+                .into_iter()
+                .map(|object| ListEntry::of(object, prefix, delimiter));
             entries.extend(page.filter(|entry| Some(entry.name()) > after.as_ref()));
             entries.dedup();
             if entries.len() > limit || !more {

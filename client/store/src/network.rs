@@ -35,7 +35,8 @@ impl Client {
             let nodes = vec![(member.role, member.node.clone(), member.address)];
             let mut path = None;
             for _ in 0..PROBES {
-                let Some(Some(measured)) = self.inner.endpoint.probe(nodes.clone()).await.pop() else {
+                let Some(Some(measured)) = self.inner.endpoint.probe(nodes.clone()).await.pop()
+                else {
                     break;
                 };
                 path = Some(measured);

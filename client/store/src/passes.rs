@@ -42,9 +42,18 @@ impl Client {
     /// `Denied` or `NotFound` if it may not.
     pub async fn check_access(&self, file: FileId) -> Result<(), ClientError> {
         let query = Query::Grant { file, first: 0 };
-        let request = MetadataRequest::Read { linearizable: true, query: query.clone() }.into();
+        let request = MetadataRequest::Read {
+            linearizable: true,
+            query: query.clone(),
+        }
+        .into();
         // The leader's denial is final. Otherwise every member would be asked, and a dead one would delay the result.
-        match self.inner.members.call_once(&self.inner.wrap(&request), LEADER_TIMEOUT).await {
+        match self
+            .inner
+            .members
+            .call_once(&self.inner.wrap(&request), LEADER_TIMEOUT)
+            .await
+        {
             Ok(_) => Ok(()),
             Err(error) if error.code == ErrorCode::Denied => Err(error.into()),
             Err(_) => Ok(self.inner.request_grant(query).await.map(drop)?),
@@ -56,14 +65,22 @@ impl ClientInner {
     /// Returns `None` if the cluster does not enforce grants. Asks the leader, whose key is current, and without one any
     /// member.
     pub(crate) async fn request_grant(&self, query: Query) -> Result<Option<Grant>, RpcError> {
-        let request = MetadataRequest::Read { linearizable: true, query: query.clone() }.into();
-        let reply =
-            match self.members.open(&self.wrap(&request), LEADER_TIMEOUT).await.map(|reply| reply.response) {
-                Ok(Response::Read(reply)) => Ok(reply),
-                Ok(_) => Err(unexpected()),
-                Err(error) if !error.code.is_transient() => Err(error),
-                Err(_) => self.read_existing(query).await,
-            };
+        let request = MetadataRequest::Read {
+            linearizable: true,
+            query: query.clone(),
+        }
+        .into();
+        let reply = match self
+            .members
+            .open(&self.wrap(&request), LEADER_TIMEOUT)
+            .await
+            .map(|reply| reply.response)
+        {
+            Ok(Response::Read(reply)) => Ok(reply),
+            Ok(_) => Err(unexpected()),
+            Err(error) if !error.code.is_transient() => Err(error),
+            Err(_) => self.read_existing(query).await,
+        };
         let grant = match reply {
             Ok(QueryReply::Grant(grant)) => grant,
             // An earlier release cannot decode the query.
@@ -88,7 +105,10 @@ impl ClientInner {
         if let Some(pass) = known() {
             return Ok(pass);
         }
-        let query = Query::Grant { file: origin.file, first: origin.first() };
+        let query = Query::Grant {
+            file: origin.file,
+            first: origin.first(),
+        };
         let grant = match Box::pin(self.request_grant(query)).await {
             // The data nodes can serve a cluster without grants, even if no metadata node is reachable.
             Err(error) if error.code.is_transient() && self.grants.are_enforced().is_none() => {
@@ -98,7 +118,9 @@ impl ClientInner {
             grant => grant?,
         };
         let pass = grant.as_ref().and_then(|grant| origin.pass_in(grant));
-        grant.into_iter().for_each(|grant| self.grants.insert(origin.first(), grant));
+        grant
+            .into_iter()
+            .for_each(|grant| self.grants.insert(origin.first(), grant));
         Ok(pass)
     }
 
@@ -113,7 +135,9 @@ impl ClientInner {
             let pass = self.pass(origin).await?;
             match call(pass).await {
                 Err(error)
-                    if error.code == ErrorCode::Denied && self.grants.reject(origin, pass) && may_retry =>
+                    if error.code == ErrorCode::Denied
+                        && self.grants.reject(origin, pass)
+                        && may_retry =>
                 {
                     may_retry = false;
                 }

@@ -76,7 +76,10 @@ pub(crate) struct Queues {
 
 impl Queues {
     pub(crate) fn new() -> Self {
-        let (data, metadata) = ((MAX_DATA_ITEMS, MAX_DATA_BYTES), (MAX_METADATA_ITEMS, usize::MAX));
+        let (data, metadata) = (
+            (MAX_DATA_ITEMS, MAX_DATA_BYTES),
+            (MAX_METADATA_ITEMS, usize::MAX),
+        );
         Self {
             puts: Combiner::new(data),
             reads: Combiner::new(data),
@@ -110,7 +113,9 @@ impl Queues {
     /// Returns whether the cluster accepts batches, or `None` if it has to be asked.
     pub(crate) fn accepted(&self) -> Option<bool> {
         let accepted = *self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
-        accepted.filter(|(_, until)| Instant::now() < *until).map(|(accepted, _)| accepted)
+        accepted
+            .filter(|(_, until)| Instant::now() < *until)
+            .map(|(accepted, _)| accepted)
     }
 
     pub(crate) fn set_accepted(&self, accepted: bool, valid_for: Duration) {

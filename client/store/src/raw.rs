@@ -11,7 +11,10 @@ use crate::store::Client;
 
 impl Client {
     /// Returns a bucket with its encoded keyring, if it is sealed.
-    pub async fn raw_bucket(&self, name: &BucketName) -> Result<(Bucket, Option<Vec<u8>>), ClientError> {
+    pub async fn raw_bucket(
+        &self,
+        name: &BucketName,
+    ) -> Result<(Bucket, Option<Vec<u8>>), ClientError> {
         Ok(self.inner.read_bucket(name).await?)
     }
 
@@ -23,7 +26,12 @@ impl Client {
         keyring: Vec<u8>,
     ) -> Result<(), ClientError> {
         let replaces = current.map(|bytes| blake3::hash(bytes).into());
-        self.administer(UserCommand::SetKeyring { bucket, replaces, keyring }).await
+        self.administer(UserCommand::SetKeyring {
+            bucket,
+            replaces,
+            keyring,
+        })
+        .await
     }
 
     /// Looks up an object, with its stored size and attributes.

@@ -71,7 +71,11 @@ impl Running {
 
 impl TickState {
     fn new(now: Instant) -> Self {
-        Self { last: now, ran: Duration::ZERO, stopped: Duration::ZERO }
+        Self {
+            last: now,
+            ran: Duration::ZERO,
+            stopped: Duration::ZERO,
+        }
     }
 
     fn look(&mut self, now: Instant) -> Moment {
@@ -84,7 +88,10 @@ impl TickState {
             }
             false => self.ran += gap,
         }
-        Moment { ran: self.ran, stopped: self.stopped }
+        Moment {
+            ran: self.ran,
+            stopped: self.stopped,
+        }
     }
 }
 
@@ -102,10 +109,26 @@ mod tests {
             stopped: Duration::from_millis(stopped),
         };
         assert_eq!(looks.look(at(250)), moment(250, 0));
-        assert_eq!(looks.look(at(1_900)), moment(1_900, 0), "late, by a busy machine");
-        assert_eq!(looks.look(at(71_900)), moment(2_150, 69_750), "stopped for 70 s");
-        assert_eq!(looks.look(at(72_150)), moment(2_400, 69_750), "and it runs again");
-        assert_eq!(looks.look(at(72_000)), moment(2_400, 69_750), "of two that look at once one is behind");
+        assert_eq!(
+            looks.look(at(1_900)),
+            moment(1_900, 0),
+            "late, by a busy machine"
+        );
+        assert_eq!(
+            looks.look(at(71_900)),
+            moment(2_150, 69_750),
+            "stopped for 70 s"
+        );
+        assert_eq!(
+            looks.look(at(72_150)),
+            moment(2_400, 69_750),
+            "and it runs again"
+        );
+        assert_eq!(
+            looks.look(at(72_000)),
+            moment(2_400, 69_750),
+            "of two that look at once one is behind"
+        );
         assert_eq!(looks.look(at(72_400)), moment(2_650, 69_750));
     }
 }

@@ -41,13 +41,20 @@ pub enum KeyringChange {
 
 /// Returns the key that signs the keyrings that `key` owns.
 fn signer(key: &ReaderKey) -> KeyFile {
-    KeyFile::of_seed(blake3::derive_key("wmall 2026 keyring signer v1", &key.secret()))
+    KeyFile::of_seed(blake3::derive_key(
+        "wmall 2026 keyring signer v1",
+        &key.secret(),
+    ))
 }
 
 fn parse(bytes: &[u8], bucket: &BucketName) -> Result<Keyring, RpcError> {
     Keyring::read(bytes, bucket.as_str()).ok_or_else(|| {
         let hint = format!("a reader can put its own copy back with `wmall seal restore {bucket}`");
-        error(ErrorCode::Corrupt, format!("the keyring of bucket {bucket} is damaged"), hint)
+        error(
+            ErrorCode::Corrupt,
+            format!("the keyring of bucket {bucket} is damaged"),
+            hint,
+        )
     })
 }
 
@@ -64,8 +71,12 @@ impl ReaderKey {
     /// `Denied` if the file is unreadable or malformed.
     pub fn load(identity_dir: &Path) -> Result<Option<Self>, RpcError> {
         let path = identity_dir.join(READER_KEY);
-        let malformed =
-            || unreadable(&path, "it must have exactly one line that starts with AGE-SECRET-KEY-1");
+        let malformed = || {
+            unreadable(
+                &path,
+                "it must have exactly one line that starts with AGE-SECRET-KEY-1",
+            )
+        };
         read_optional(&path)?
             .map(|text| Self::parse(&String::from_utf8_lossy(&text)).ok_or_else(malformed))
             .transpose()
@@ -81,12 +92,21 @@ impl ReaderKey {
             return Ok((key, None));
         }
         let (key, path) = (Self::generate(), identity_dir.join(READER_KEY));
-        let part = path.with_extension(format!("{:x}", u64::from_le_bytes(wmall_base::random::bytes())));
+        let part = path.with_extension(format!(
+            "{:x}",
+            u64::from_le_bytes(wmall_base::random::bytes())
+        ));
         let write = || {
-            let mut file = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&part)?;
-            file.write_all(key.to_text().as_bytes()).and_then(|()| file.sync_all())?;
+            let mut file = std::fs::File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&part)?;
+            file.write_all(key.to_text().as_bytes())
+                .and_then(|()| file.sync_all())?;
             // Unlike a rename, a link cannot replace a key that another process has just created.
-            std::fs::hard_link(&part, &path).and_then(|()| std::fs::File::open(identity_dir)?.sync_all())
+            std::fs::hard_link(&part, &path)
+                .and_then(|()| std::fs::File::open(identity_dir)?.sync_all())
         };
         let written = write();
         let _ = std::fs::remove_file(&part);
@@ -95,17 +115,25 @@ impl ReaderKey {
             Err(why) if why.kind() == ErrorKind::AlreadyExists && path.is_file() => {
                 Self::load_or_create(identity_dir)
             }
-            Err(source) => Err(ClientError::Local { what: "writing reader.key", source }),
+            Err(source) => Err(ClientError::Local {
+                what: "writing reader.key",
+                source,
+            }),
         }
     }
 }
 
 impl ClientInner {
     /// Returns a bucket and its keyring.
-    pub(crate) async fn read_bucket(&self, name: &BucketName) -> Result<(Bucket, Option<Vec<u8>>), RpcError> {
+    pub(crate) async fn read_bucket(
+        &self,
+        name: &BucketName,
+    ) -> Result<(Bucket, Option<Vec<u8>>), RpcError> {
         let reply = match self.read(Query::Keyring(name.clone())).await {
             // An older release cannot decode the query, and has no sealed buckets.
-            Err(error) if error.code == ErrorCode::BadRequest => self.read(Query::Bucket(name.clone())).await,
+            Err(error) if error.code == ErrorCode::BadRequest => {
+                self.read(Query::Bucket(name.clone())).await
+            }
             reply => reply,
         };
         match reply? {
@@ -124,7 +152,9 @@ impl ClientInner {
             let this = self.clone();
             let name = name.clone();
             tokio::spawn(async move {
-                this.current_place(&name).await.inspect_err(|_| this.buckets.forget(&name))
+                this.current_place(&name)
+                    .await
+                    .inspect_err(|_| this.buckets.forget(&name))
             });
         }
         Ok(place)
@@ -136,9 +166,13 @@ impl ClientInner {
         let copy = self.copy(name).read();
         let (Bucket { pool, .. }, keyring) = self.read_bucket(name).await?;
         self.need_pool(pool).await?;
-        let opened = copy.and_then(|copy| self.open_keyring(name, copy, keyring.as_deref())).transpose();
-        let place =
-            Place { pool, sealed: opened.map(|opened| opened.map(|(_, _, secrets)| SealKeys::new(secrets))) };
+        let opened = copy
+            .and_then(|copy| self.open_keyring(name, copy, keyring.as_deref()))
+            .transpose();
+        let place = Place {
+            pool,
+            sealed: opened.map(|opened| opened.map(|(_, _, secrets)| SealKeys::new(secrets))),
+        };
         self.buckets.add(name, place.clone(), since);
         Ok(place)
     }
@@ -155,7 +189,11 @@ impl ClientInner {
         stored: Option<&[u8]>,
     ) -> Result<Option<(ReaderKey, Keyring, Secrets)>, RpcError> {
         let keyring = stored.map(|bytes| parse(bytes, bucket)).transpose()?;
-        let key = if keyring.is_some() { ReaderKey::load(&self.identity_dir)? } else { None };
+        let key = if keyring.is_some() {
+            ReaderKey::load(&self.identity_dir)?
+        } else {
+            None
+        };
         let conflict = match (&copy, &keyring) {
             (Some(_), None) => Some("is no longer sealed"),
             (Some(copy), Some(keyring)) => conflict(copy, keyring, key.as_ref()),
@@ -166,9 +204,15 @@ impl ClientInner {
                 "after a restore of the metadata, run `wmall seal restore {bucket}`; if the bucket was replaced on \
                  purpose, run `wmall seal accept {bucket}`"
             );
-            return Err(error(ErrorCode::Unsafe, format!("bucket {bucket} {conflict}"), hint));
+            return Err(error(
+                ErrorCode::Unsafe,
+                format!("bucket {bucket} {conflict}"),
+                hint,
+            ));
         }
-        let Some((keyring, stored)) = keyring.zip(stored) else { return Ok(None) };
+        let Some((keyring, stored)) = keyring.zip(stored) else {
+            return Ok(None);
+        };
         let opened = key.and_then(|key| Some((keyring.open(&key)?, key)));
         let (secrets, key) = opened.ok_or_else(|| {
             let hint = format!(
@@ -210,13 +254,20 @@ impl Client {
         self.inner
             .copy(bucket)
             .set_aside()
-            .map_err(|source| ClientError::Local { what: "setting the keyring's copy aside", source })
+            .map_err(|source| ClientError::Local {
+                what: "setting the keyring's copy aside",
+                source,
+            })
     }
 
     /// Returns a new secret, after its bound twin if the cluster can store bindings.
     async fn new_secrets(&self) -> Result<Secrets, ClientError> {
         let secret = wmall_base::random::bytes();
-        Ok(if self.supports_attributes().await? { vec![bound_twin(&secret), secret] } else { vec![secret] })
+        Ok(if self.supports_attributes().await? {
+            vec![bound_twin(&secret), secret]
+        } else {
+            vec![secret]
+        })
     }
 
     /// Returns a bucket's keyring, or `None` if the bucket is not sealed.
@@ -225,7 +276,13 @@ impl Client {
     ///
     /// `NotFound` if the bucket does not exist, `Corrupt` if the keyring is damaged.
     pub async fn keyring(&self, bucket: &BucketName) -> Result<Option<Keyring>, ClientError> {
-        Ok(self.inner.read_bucket(bucket).await?.1.map(|bytes| parse(&bytes, bucket)).transpose()?)
+        Ok(self
+            .inner
+            .read_bucket(bucket)
+            .await?
+            .1
+            .map(|bytes| parse(&bytes, bucket))
+            .transpose()?)
     }
 
     /// Seals an empty bucket. `owner` must be this client's [reader key](ReaderKey::load_or_create). It becomes the
@@ -234,17 +291,30 @@ impl Client {
     /// # Errors
     ///
     /// `AlreadyExists` if the bucket is sealed, `NotEmpty` if it has objects, `Unsupported` below feature level 6.
-    pub async fn seal_bucket(&self, bucket: &BucketName, owner: &ReaderKey) -> Result<(), ClientError> {
+    pub async fn seal_bucket(
+        &self,
+        bucket: &BucketName,
+        owner: &ReaderKey,
+    ) -> Result<(), ClientError> {
         if self.inner.read_bucket(bucket).await?.1.is_some() {
             let hint = format!("`wmall seal show {bucket}` lists its readers");
-            return Err(
-                error(ErrorCode::AlreadyExists, format!("bucket {bucket} is already sealed"), hint).into()
-            );
+            return Err(error(
+                ErrorCode::AlreadyExists,
+                format!("bucket {bucket} is already sealed"),
+                hint,
+            )
+            .into());
         }
         // This fails if the client has a copy, whose keys a new keyring would lose.
-        self.inner.open_keyring(bucket, self.inner.copy(bucket).read()?, None)?;
+        self.inner
+            .open_keyring(bucket, self.inner.copy(bucket).read()?, None)?;
         let secrets = self.new_secrets().await?;
-        let keyring = Keyring::write((bucket.as_str(), 1), vec![owner.id()], &secrets, &signer(owner))?;
+        let keyring = Keyring::write(
+            (bucket.as_str(), 1),
+            vec![owner.id()],
+            &secrets,
+            &signer(owner),
+        )?;
         self.set_keyring(bucket, None, keyring, owner).await
     }
 
@@ -263,10 +333,25 @@ impl Client {
         let show = format!("`wmall seal show {bucket}` lists the readers, the owner first");
         let copy = self.inner.copy(bucket).read()?;
         let stored = self.inner.read_bucket(bucket).await?.1;
-        let (key, Keyring { version, mut readers, signer: owner, .. }, mut secrets) =
-            self.inner.open_keyring(bucket, copy, stored.as_deref())?.ok_or_else(|| {
+        let (
+            key,
+            Keyring {
+                version,
+                mut readers,
+                signer: owner,
+                ..
+            },
+            mut secrets,
+        ) = self
+            .inner
+            .open_keyring(bucket, copy, stored.as_deref())?
+            .ok_or_else(|| {
                 let hint = format!("`wmall seal init {bucket}` seals an empty bucket");
-                error(ErrorCode::NotFound, format!("bucket {bucket} is not sealed"), hint)
+                error(
+                    ErrorCode::NotFound,
+                    format!("bucket {bucket} is not sealed"),
+                    hint,
+                )
             })?;
         if key.owner_key() != owner {
             return Err(error(
@@ -277,23 +362,32 @@ impl Client {
             .into());
         }
         match change {
-            KeyringChange::Add(new) => {
-                new.into_iter().for_each(|new| readers.extend((!readers.contains(&new)).then_some(new)))
-            }
+            KeyringChange::Add(new) => new
+                .into_iter()
+                .for_each(|new| readers.extend((!readers.contains(&new)).then_some(new))),
             KeyringChange::Rotate(removed) => {
                 if removed.contains(&key.id()) {
-                    return Err(
-                        error(ErrorCode::BadRequest, "the owner cannot be removed".into(), show).into()
-                    );
+                    return Err(error(
+                        ErrorCode::BadRequest,
+                        "the owner cannot be removed".into(),
+                        show,
+                    )
+                    .into());
                 }
                 if let Some(unknown) = removed.iter().find(|reader| !readers.contains(reader)) {
-                    return Err(error(ErrorCode::NotFound, format!("{unknown} is not a reader"), show).into());
+                    return Err(error(
+                        ErrorCode::NotFound,
+                        format!("{unknown} is not a reader"),
+                        show,
+                    )
+                    .into());
                 }
                 readers.retain(|reader| !removed.contains(reader));
                 secrets.extend(self.new_secrets().await?);
             }
             KeyringChange::RequireBinding if !SealKeys::new(secrets.clone()).binds() => {
-                let reason = format!("the key of bucket {bucket} does not bind objects to their names");
+                let reason =
+                    format!("the key of bucket {bucket} does not bind objects to their names");
                 return Err(error(
                     ErrorCode::Unsupported,
                     reason,
@@ -312,9 +406,14 @@ impl Client {
             let reason = format!("a keyring has at most {MAX_READERS} readers and {MAX_KEYS} keys");
             return Err(error(ErrorCode::OutOfBounds, reason, "continue in a new bucket").into());
         }
-        let keyring =
-            Keyring::write((bucket.as_str(), version.saturating_add(1)), readers, &secrets, &signer(&key))?;
-        self.set_keyring(bucket, stored.as_deref(), keyring, &key).await
+        let keyring = Keyring::write(
+            (bucket.as_str(), version.saturating_add(1)),
+            readers,
+            &secrets,
+            &signer(&key),
+        )?;
+        self.set_keyring(bucket, stored.as_deref(), keyring, &key)
+            .await
     }
 
     /// Stores this client's copy of a keyring in the cluster, after the metadata has lost it. Requires the `admin` scope.
@@ -323,7 +422,8 @@ impl Client {
     ///
     /// As [`Client::restore_keyring_from`].
     pub async fn restore_keyring(&self, bucket: &BucketName) -> Result<(), ClientError> {
-        self.restore_keyring_from(bucket, &self.inner.copy(bucket).path()).await
+        self.restore_keyring_from(bucket, &self.inner.copy(bucket).path())
+            .await
     }
 
     /// Like [`Client::restore_keyring`], for any reader's copy. If the copy is no successor of the cluster's keyring, the
@@ -332,13 +432,26 @@ impl Client {
     /// # Errors
     ///
     /// `NotFound` if there is no copy. `Unsafe` if a key could be lost.
-    pub async fn restore_keyring_from(&self, bucket: &BucketName, path: &Path) -> Result<(), ClientError> {
+    pub async fn restore_keyring_from(
+        &self,
+        bucket: &BucketName,
+        path: &Path,
+    ) -> Result<(), ClientError> {
         let bytes = read_optional(path)?.ok_or_else(|| {
-            let hint = "run this as a reader that has used the bucket, or restore the file from a backup";
-            error(ErrorCode::NotFound, format!("there is no copy of the keyring at {}", path.display()), hint)
+            let hint =
+                "run this as a reader that has used the bucket, or restore the file from a backup";
+            error(
+                ErrorCode::NotFound,
+                format!("there is no copy of the keyring at {}", path.display()),
+                hint,
+            )
         })?;
-        let unusable =
-            || unreadable(path, "it is not a keyring of this bucket that this client's reader.key opens");
+        let unusable = || {
+            unreadable(
+                path,
+                "it is not a keyring of this bucket that this client's reader.key opens",
+            )
+        };
         let own = Keyring::read(&bytes, bucket.as_str()).ok_or_else(unusable)?;
         let key = ReaderKey::load(&self.inner.identity_dir)?.ok_or_else(unusable)?;
         let own_secrets: Secrets = own.open(&key).ok_or_else(unusable)?;
@@ -347,25 +460,35 @@ impl Client {
         };
         let Some(theirs) = Keyring::read(&stored, bucket.as_str()) else {
             let kept = self.inner.copy(bucket).archive(&stored);
-            kept.map_err(|source| ClientError::Local { what: "saving the damaged keyring", source })?;
+            kept.map_err(|source| ClientError::Local {
+                what: "saving the damaged keyring",
+                source,
+            })?;
             return self.set_keyring(bucket, Some(&stored), bytes, &key).await;
         };
         let next = match theirs.open::<Secrets>(&key) {
             Some(_) if conflict(&own, &theirs, Some(&key)).is_none() => stored.clone(),
             Some(_) if conflict(&theirs, &own, Some(&key)).is_none() => bytes,
             Some(mut secrets) if [own.signer, theirs.signer] == [key.owner_key(); 2] => {
-                let common =
-                    secrets.iter().zip(&own_secrets).take_while(|(theirs, own)| theirs == own).count();
+                let common = secrets
+                    .iter()
+                    .zip(&own_secrets)
+                    .take_while(|(theirs, own)| theirs == own)
+                    .count();
                 secrets.extend(&own_secrets[common..]);
                 secrets.extend(self.new_secrets().await?);
                 let version = own.version.max(theirs.version).saturating_add(1);
-                let readers =
-                    theirs.readers.into_iter().filter(|reader| own.readers.contains(reader)).collect();
+                let readers = theirs
+                    .readers
+                    .into_iter()
+                    .filter(|reader| own.readers.contains(reader))
+                    .collect();
                 Keyring::write((bucket.as_str(), version), readers, &secrets, &signer(&key))?
             }
             _ => {
-                let reason =
-                    format!("bucket {bucket} may have keys that this copy lacks, so nothing was changed");
+                let reason = format!(
+                    "bucket {bucket} may have keys that this copy lacks, so nothing was changed"
+                );
                 let hint = format!(
                     "if the bucket was replaced on purpose, run `wmall seal accept {bucket}`; otherwise give {} to \
                      the owner for `wmall seal restore {bucket} --from FILE`",

@@ -43,7 +43,8 @@ impl ClientInner {
     ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
         self.need_map().await?;
         // Look both up at once. Only the first lookup in a sealed bucket has to be repeated.
-        let with_attributes = with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
+        let with_attributes =
+            with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
         let resolving = async { Ok(self.resolve(bucket, name, with_attributes).await) };
         let (place, found) = tokio::try_join!(self.place(bucket), resolving)?;
         let found = match place.sealed.is_some() && !with_attributes {
@@ -66,18 +67,30 @@ impl ClientInner {
         let may_lack_key = match &found.attributes {
             Some(stored) => place.lacks_key_of(&stored.etag),
             None => {
-                place.sealed.is_some() && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_MS
+                place.sealed.is_some()
+                    && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_MS
             }
         };
         if may_lack_key {
             place = self.current_place(bucket).await?;
         }
         place.correct(&mut found.record.size);
-        let subject = Subject { bucket, name, purpose: Purpose::Object, file: found.record.file };
-        let opened = found.attributes.take().map(|stored| place.open(stored, Some(subject))).transpose();
+        let subject = Subject {
+            bucket,
+            name,
+            purpose: Purpose::Object,
+            file: found.record.file,
+        };
+        let opened = found
+            .attributes
+            .take()
+            .map(|stored| place.open(stored, Some(subject)))
+            .transpose();
         let keys = opened.and_then(|attributes| {
             found.attributes = attributes;
-            Ok(place.keys()?.map(|keys| keys.for_object(found.attributes.as_ref())))
+            Ok(place
+                .keys()?
+                .map(|keys| keys.for_object(found.attributes.as_ref())))
         });
         Ok((found, keys))
     }
@@ -120,7 +133,11 @@ impl Client {
     /// # Errors
     ///
     /// As [`Client::get`] and [`Client::put`]. `PreconditionFailed` if the object was replaced meanwhile.
-    pub async fn reencrypt(&self, bucket: &BucketName, name: &ObjectName) -> Result<(), ClientError> {
+    pub async fn reencrypt(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), ClientError> {
         let (mut download, mut attributes) = self.get_with_attributes(bucket, name).await?;
         let old = download.manifest().id();
         if attributes.etag == Attributes::default_etag(old) {
@@ -132,8 +149,14 @@ impl Client {
             chunk_size: Some(download.manifest().chunk_size()),
             ..PutOptions::default()
         };
-        let is_locking = matches!(self.versioning(bucket.clone()).await?, Versioning::Locking(_));
-        let mut properties = match self.version(&VersionRef::latest(bucket, name), true).await? {
+        let is_locking = matches!(
+            self.versioning(bucket.clone()).await?,
+            Versioning::Locking(_)
+        );
+        let mut properties = match self
+            .version(&VersionRef::latest(bucket, name), true)
+            .await?
+        {
             FoundVersion::Object(_, info) => info.properties,
             FoundVersion::Marker(_) => Properties::default(),
         };
@@ -145,6 +168,9 @@ impl Client {
         while let Some(bytes) = download.next().await? {
             writer.write(&bytes).await?;
         }
-        writer.finish_version(Purpose::Object, attributes, properties).await.map(drop)
+        writer
+            .finish_version(Purpose::Object, attributes, properties)
+            .await
+            .map(drop)
     }
 }

@@ -109,12 +109,16 @@ struct Wait {
 
 impl Wait {
     fn since(since: Instant) -> Self {
-        Self { since, map_at: None }
+        Self {
+            since,
+            map_at: None,
+        }
     }
 
     /// Returns whether the cluster map arrived too long ago for the next request to share its timeout.
     fn is_over(&self) -> bool {
-        self.map_at.is_some_and(|at| at.elapsed() >= SHARED_TIMEOUT_WINDOW)
+        self.map_at
+            .is_some_and(|at| at.elapsed() >= SHARED_TIMEOUT_WINDOW)
     }
 }
 
@@ -173,7 +177,10 @@ impl Client {
         let identity = Identity::load(&config.identity_dir)?;
         let endpoint = Endpoint::client(&identity)?;
         let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));
-        let renewal = Renewal { folder: config.identity_dir.clone(), by: RenewBy::Members(members.clone()) };
+        let renewal = Renewal {
+            folder: config.identity_dir.clone(),
+            by: RenewBy::Members(members.clone()),
+        };
         // A metadata node renews its certificate itself.
         let renews = identity.peer().role != Role::Metadata;
         if renews && identity.peer().is_due(wmall_base::clock::now_ms()) {
@@ -218,7 +225,15 @@ impl Client {
     /// Returns a client with the rights of an access key, or of an anonymous caller. It shares this client's
     /// connections, and works only with a gateway's certificate.
     pub fn acting_for(&self, key: Option<KeyId>) -> Self {
-        let ClientInner { endpoint, members, map, running, tasks, timeout, .. } = &*self.inner;
+        let ClientInner {
+            endpoint,
+            members,
+            map,
+            running,
+            tasks,
+            timeout,
+            ..
+        } = &*self.inner;
         let inner = ClientInner {
             endpoint: endpoint.clone(),
             members: members.clone(),
@@ -235,7 +250,9 @@ impl Client {
             buckets: BucketCache::default(),
             identity_dir: self.inner.identity_dir.clone(),
         };
-        Self { inner: Arc::new(inner) }
+        Self {
+            inner: Arc::new(inner),
+        }
     }
 
     /// Closes the connections of this client and all its clones. Calls in progress fail.
@@ -267,20 +284,28 @@ impl ClientInner {
     pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
         let wants_grants = self.grants.come_with(request);
         let inner = match (self.acting_for, request) {
-            (Some(key), _) if !Role::Gateway.may_call(request.kind()) => {
-                MetadataRequest::ActFor { key, request: wmall_proto::codec::encode(request) }
-            }
+            (Some(key), _) if !Role::Gateway.may_call(request.kind()) => MetadataRequest::ActFor {
+                key,
+                request: wmall_proto::codec::encode(request),
+            },
             (_, Request::Metadata(request)) if wants_grants => request.clone(),
             _ => return Cow::Borrowed(request),
         };
-        Cow::Owned(if wants_grants { Request::Granting(inner) } else { inner.into() })
+        Cow::Owned(if wants_grants {
+            Request::Granting(inner)
+        } else {
+            inner.into()
+        })
     }
 
     /// Sorts the leading slots, which are equally healthy, by distance.
     pub(crate) async fn nearest_first(&self, mut slots: Vec<SlotTarget>) -> Vec<SlotTarget> {
         let is_usable = |slot: &&SlotTarget| !(slot.silent || slot.slow || slot.is_filling);
         let rest = slots.split_off(slots.iter().take_while(is_usable).count());
-        let mut slots = self.endpoint.nearest_first(slots, |slot| &slot.target).await;
+        let mut slots = self
+            .endpoint
+            .nearest_first(slots, |slot| &slot.target)
+            .await;
         slots.extend(rest);
         slots
     }
@@ -292,7 +317,9 @@ impl ClientInner {
     /// Returns when the current wait for the metadata nodes times out. Starts a wait if there is none.
     pub(crate) fn deadline(&self) -> Instant {
         let mut waiting = self.waiting();
-        let wait = waiting.filter(|wait| !wait.is_over()).unwrap_or_else(|| Wait::since(Instant::now()));
+        let wait = waiting
+            .filter(|wait| !wait.is_over())
+            .unwrap_or_else(|| Wait::since(Instant::now()));
         *waiting = Some(Wait::since(wait.since));
         wait.since + self.timeout
     }
@@ -302,7 +329,10 @@ impl ClientInner {
         let (request, ends_wait) = (Request::from(request), EndsWait(self));
         let answer = loop {
             let begun = self.running.now();
-            let answer = self.members.call_until(&self.wrap(&request), self.deadline()).await;
+            let answer = self
+                .members
+                .call_until(&self.wrap(&request), self.deadline())
+                .await;
             // If this process was suspended, the failure says nothing about the nodes, so retry. Every
             // request is safe to repeat.
             let failed = answer.as_ref().is_err_and(|e| e.code.is_transient());
@@ -313,9 +343,15 @@ impl ClientInner {
         };
         // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
         // time counts against the next request. Any other response, or an error, ends the wait.
-        let is_map = matches!(request, Request::Metadata(MetadataRequest::GetTopology { .. }));
+        let is_map = matches!(
+            request,
+            Request::Metadata(MetadataRequest::GetTopology { .. })
+        );
         let map_at = (answer.is_ok() && is_map).then(Instant::now);
-        let continued = self.waiting().filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
+        let continued = self
+            .waiting()
+            .filter(|_| map_at.is_some())
+            .map(|wait| Wait { map_at, ..wait });
         drop(ends_wait);
         *self.waiting() = continued;
         if let Ok(Response::Status(status)) = &answer {
@@ -335,7 +371,10 @@ impl ClientInner {
         match self.command_once(&request).await {
             // The clock reading came from a lagging member. No attempt can have taken effect, so a new id is
             // safe.
-            Err(Refused { error, may_have_effect: false }) if error.code == ErrorCode::RequestExpired => {
+            Err(Refused {
+                error,
+                may_have_effect: false,
+            }) if error.code == ErrorCode::RequestExpired => {
                 renumber(&mut request, self.new_request().await?);
                 self.command_once(&request).await
             }
@@ -349,8 +388,13 @@ impl ClientInner {
         if self.map.claim_clock_refresh(MAX_CLOCK_READING_AGE / 2) {
             let this = self.clone();
             tokio::spawn(async move {
-                let request = MetadataRequest::GetTopology { known: this.map.topology().version }.into();
-                if let Ok(Response::Topology(reply)) = this.members.call_once(&request, this.timeout).await {
+                let request = MetadataRequest::GetTopology {
+                    known: this.map.topology().version,
+                }
+                .into();
+                if let Ok(Response::Topology(reply)) =
+                    this.members.call_once(&request, this.timeout).await
+                {
                     let _ = this.apply_map(reply);
                 }
             });
@@ -363,23 +407,34 @@ impl ClientInner {
             // too.
             self.refresh().await?;
         }
-        Ok(RequestId::new(self.map.now_ms(), wmall_base::random::bytes()))
+        Ok(RequestId::new(
+            self.map.now_ms(),
+            wmall_base::random::bytes(),
+        ))
     }
 
     async fn command_once(self: &Arc<Self>, request: &Request) -> Result<Response, Refused> {
         let deadline = self.deadline().min(Instant::now() + LONGEST_RETRY);
         let _ends_wait = EndsWait(self);
-        self.write_until(request, deadline).await.inspect_err(|Refused { error, .. }| {
-            // This machine may have been asleep, which stops its monotonic clock.
-            if error.code == ErrorCode::RequestExpired {
-                self.map.forget_time();
-            }
-        })
+        self.write_until(request, deadline)
+            .await
+            .inspect_err(|Refused { error, .. }| {
+                // This machine may have been asleep, which stops its monotonic clock.
+                if error.code == ErrorCode::RequestExpired {
+                    self.map.forget_time();
+                }
+            })
     }
 
     /// Performs a linearizable read, which sees every write acknowledged before it.
     pub(crate) async fn read(&self, query: Query) -> Result<QueryReply, RpcError> {
-        match self.ask(MetadataRequest::Read { linearizable: true, query }).await? {
+        match self
+            .ask(MetadataRequest::Read {
+                linearizable: true,
+                query,
+            })
+            .await?
+        {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),
         }
@@ -387,10 +442,17 @@ impl ClientInner {
 
     /// Reads possibly stale state from any member. Use only for data that is verified afterwards.
     pub(crate) async fn read_stale(&self, query: Query) -> Result<QueryReply, RpcError> {
-        let request = MetadataRequest::Read { linearizable: false, query }.into();
+        let request = MetadataRequest::Read {
+            linearizable: false,
+            query,
+        }
+        .into();
         let left = self.deadline().saturating_duration_since(Instant::now());
         let _ends_wait = EndsWait(self);
-        match self.grants.receive(self.members.call_any(&self.wrap(&request), left).await?)? {
+        match self
+            .grants
+            .receive(self.members.call_any(&self.wrap(&request), left).await?)?
+        {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),
         }
@@ -406,7 +468,11 @@ impl ClientInner {
 
     /// Fetches the cluster map if none is cached.
     pub(crate) async fn need_map(&self) -> Result<(), RpcError> {
-        if self.map.topology().version == 0 { self.refresh().await } else { Ok(()) }
+        if self.map.topology().version == 0 {
+            self.refresh().await
+        } else {
+            Ok(())
+        }
     }
 
     /// Fetches the cluster map and the cluster's time, unless both are cached. No member reports the time during an election,
@@ -442,7 +508,11 @@ impl ClientInner {
         if is_missing() {
             self.refresh().await?;
         }
-        if is_missing() { self.refresh_from_leader().await } else { Ok(()) }
+        if is_missing() {
+            self.refresh_from_leader().await
+        } else {
+            Ok(())
+        }
     }
 
     /// Fetches the cluster map if it has changed. Any member may respond, even a lagging one. The leader also
@@ -453,7 +523,11 @@ impl ClientInner {
 
     /// Refreshes the cluster map before a chunk is retried. Between sites, the nearest member may be cut off.
     pub(crate) async fn refresh_for_retry(&self) {
-        let _ = if self.is_wide_area() { self.refresh_from_leader().await } else { self.refresh().await };
+        let _ = if self.is_wide_area() {
+            self.refresh_from_leader().await
+        } else {
+            self.refresh().await
+        };
     }
 
     pub(crate) fn is_wide_area(&self) -> bool {
@@ -490,17 +564,16 @@ impl ClientInner {
         }
         self.refresh_from_leader().await?;
         choose_pool(&self.map.topology(), name, scheme)?.ok_or_else(|| match (name, scheme) {
-            (Some(name), _) => {
-                RpcError::not_found(format!("pool named {name}")).hint("list the pools with `wmall pool ls`")
-            }
+            (Some(name), _) => RpcError::not_found(format!("pool named {name}"))
+                .hint("list the pools with `wmall pool ls`"),
             (None, Some(scheme)) => {
                 let name = scheme.to_string().replace([':', '+'], "-");
-                RpcError::not_found(format!("pool with the scheme {scheme}"))
-                    .hint(format!("create one with `wmall pool create {name} --scheme {scheme}`"))
+                RpcError::not_found(format!("pool with the scheme {scheme}")).hint(format!(
+                    "create one with `wmall pool create {name} --scheme {scheme}`"
+                ))
             }
-            (None, None) => {
-                RpcError::not_found("pool yet").hint("create one with `wmall pool create 3x --scheme 3x`")
-            }
+            (None, None) => RpcError::not_found("pool yet")
+                .hint("create one with `wmall pool create 3x --scheme 3x`"),
         })
     }
 }
@@ -518,7 +591,9 @@ async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
                 );
             }
         }
-        Err(error) => tracing::warn!(%error, "the certificate is due for renewal and could not be renewed"),
+        Err(error) => {
+            tracing::warn!(%error, "the certificate is due for renewal and could not be renewed")
+        }
     }
 }
 
@@ -529,7 +604,8 @@ fn choose_pool(
     scheme: Option<Scheme>,
 ) -> Result<Option<Pool>, RpcError> {
     let fits = |pool: &&Pool| {
-        name.is_none_or(|name| pool.name == *name) && scheme.is_none_or(|scheme| pool.scheme == scheme)
+        name.is_none_or(|name| pool.name == *name)
+            && scheme.is_none_or(|scheme| pool.scheme == scheme)
     };
     let mut pools = topology.pools.values().map(|t| &t.pool).filter(fits);
     match (pools.next(), pools.next()) {
@@ -538,15 +614,21 @@ fn choose_pool(
         (Some(first), Some(_)) if name.is_none() && scheme.is_none() => Ok(Some(first.clone())),
         (Some(_), Some(_)) => {
             let which = scheme.map_or(String::new(), |scheme| format!(" with the scheme {scheme}"));
-            Err(RpcError::new(ErrorCode::BadRequest, format!("there are several pools{which}"))
-                .hint("choose one with --pool; list them with `wmall pool ls`"))
+            Err(RpcError::new(
+                ErrorCode::BadRequest,
+                format!("there are several pools{which}"),
+            )
+            .hint("choose one with --pool; list them with `wmall pool ls`"))
         }
     }
 }
 
 pub(crate) fn needs_versions() -> RpcError {
-    RpcError::new(ErrorCode::Unsupported, format!("this needs feature level {VERSIONS}"))
-        .hint("upgrade every process to the new release, then run `wmall upgrade finalize`")
+    RpcError::new(
+        ErrorCode::Unsupported,
+        format!("this needs feature level {VERSIONS}"),
+    )
+    .hint("upgrade every process to the new release, then run `wmall upgrade finalize`")
 }
 
 pub(crate) fn unexpected() -> RpcError {

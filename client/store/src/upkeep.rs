@@ -11,7 +11,10 @@ use crate::store::{Client, unexpected};
 
 impl Client {
     /// Returns `None` if the metadata nodes run a release that cannot decode the query.
-    pub(crate) async fn read_if_known(&self, query: Query) -> Result<Option<QueryReply>, ClientError> {
+    pub(crate) async fn read_if_known(
+        &self,
+        query: Query,
+    ) -> Result<Option<QueryReply>, ClientError> {
         match self.inner.read(query).await {
             Err(error) if error.code == ErrorCode::BadRequest => Ok(None),
             reply => Ok(Some(reply?)),
@@ -32,8 +35,10 @@ impl Client {
         let mut plan = MovePlan::default();
         let mut next = Some(Cursor::default());
         while let Some(cursor) = next {
-            let QueryReply::MovePlan(page, after) =
-                self.inner.read(Query::MovePlan(request.clone(), cursor)).await?
+            let QueryReply::MovePlan(page, after) = self
+                .inner
+                .read(Query::MovePlan(request.clone(), cursor))
+                .await?
             else {
                 return Err(unexpected().into());
             };
@@ -47,7 +52,11 @@ impl Client {
     pub async fn start_move(&self, request: MoveRequest) -> Result<u64, ClientError> {
         let plan = self.plan_move(&request).await?;
         let command = UserCommand::Upkeep(UpkeepCommand::StartMove(request, plan));
-        match self.inner.command(|request| MetadataRequest::Administer { request, command }).await? {
+        match self
+            .inner
+            .command(|request| MetadataRequest::Administer { request, command })
+            .await?
+        {
             Response::Job(number) => Ok(number),
             _ => Err(unexpected().into()),
         }
@@ -62,18 +71,25 @@ impl Client {
     }
 
     /// Adds a lifecycle rule, or replaces the one with the same id.
-    pub async fn set_rule(&self, bucket: BucketName, rule: LifecycleRule) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::SetRule(bucket, rule))).await
+    pub async fn set_rule(
+        &self,
+        bucket: BucketName,
+        rule: LifecycleRule,
+    ) -> Result<(), ClientError> {
+        self.administer(UserCommand::Upkeep(UpkeepCommand::SetRule(bucket, rule)))
+            .await
     }
 
     /// Removes a lifecycle rule.
     pub async fn remove_rule(&self, bucket: BucketName, id: String) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::RemoveRule(bucket, id))).await
+        self.administer(UserCommand::Upkeep(UpkeepCommand::RemoveRule(bucket, id)))
+            .await
     }
 
     /// Removes a pool. Fails with `NotEmpty` while it has chunks, or a bucket, a rule or a job names it.
     pub async fn remove_pool(&self, name: PoolName) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::RemovePool(name))).await
+        self.administer(UserCommand::Upkeep(UpkeepCommand::RemovePool(name)))
+            .await
     }
 
     /// Reports the progress of a bucket's mirror or, with `None`, that it is retired.
@@ -83,6 +99,9 @@ impl Client {
         name: String,
         report: Option<MirrorReport>,
     ) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::ReportMirror(bucket, name, report))).await
+        self.administer(UserCommand::Upkeep(UpkeepCommand::ReportMirror(
+            bucket, name, report,
+        )))
+        .await
     }
 }

@@ -133,7 +133,10 @@ impl Client {
         progress: Option<Progress>,
     ) -> Result<VerifyReport, ClientError> {
         let (manifest, pool) = self.manifest(source).await?;
-        let mut report = VerifyReport { file: Some(manifest.id()), ..VerifyReport::default() };
+        let mut report = VerifyReport {
+            file: Some(manifest.id()),
+            ..VerifyReport::default()
+        };
         let mut running = JoinSet::new();
         let mut waiting = all_chunks(&manifest);
         loop {
@@ -143,7 +146,9 @@ impl Client {
                 let store = self.inner.clone();
                 running.spawn(async move { store.verify_chunk(pool, chunk, length, deep).await });
             }
-            let Some(joined) = running.join_next().await else { return Ok(report) };
+            let Some(joined) = running.join_next().await else {
+                return Ok(report);
+            };
             report.add(joined.map_err(RpcError::internal)??);
             if let Some(progress) = &progress {
                 progress(report.chunks);
@@ -155,8 +160,15 @@ impl Client {
 /// Returns the id and length of each chunk of a file, followed by those of its manifest blocks, which are
 /// stored like any other chunk.
 pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = ((ChunkId, Origin), u32)> {
-    let chunks = manifest.chunks().iter().enumerate().map(|(i, &chunk)| (chunk, manifest.chunk_length(i)));
-    let blocks = manifest.blocks().into_iter().map(|block| (ChunkId::of(&block), block.len() as u32));
+    let chunks = manifest
+        .chunks()
+        .iter()
+        .enumerate()
+        .map(|(i, &chunk)| (chunk, manifest.chunk_length(i)));
+    let blocks = manifest
+        .blocks()
+        .into_iter()
+        .map(|block| (ChunkId::of(&block), block.len() as u32));
     let file = manifest.id();
     chunks
         .chain(blocks)
@@ -176,8 +188,14 @@ impl ClientInner {
     ) -> Result<VerifyReport, RpcError> {
         let mut view = self.chunk_view(pool, chunk).await?;
         for _ in 0..MAX_MOVES {
-            let seen = self.map.topology().row_of(pool, &chunk).map(|(_, row)| row.version);
-            let report = self.verify_chunk_once(&view, pool, (chunk, origin), length, deep).await?;
+            let seen = self
+                .map
+                .topology()
+                .row_of(pool, &chunk)
+                .map(|(_, row)| row.version);
+            let report = self
+                .verify_chunk_once(&view, pool, (chunk, origin), length, deep)
+                .await?;
             if report.is_good() && report.is_complete() {
                 return Ok(report);
             }
@@ -188,7 +206,8 @@ impl ClientInner {
             }
             view = now;
         }
-        self.verify_chunk_once(&view, pool, (chunk, origin), length, deep).await
+        self.verify_chunk_once(&view, pool, (chunk, origin), length, deep)
+            .await
     }
 
     async fn verify_chunk_once(
@@ -199,41 +218,73 @@ impl ClientInner {
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
-        let mut report = VerifyReport { chunks: 1, ..VerifyReport::default() };
+        let mut report = VerifyReport {
+            chunks: 1,
+            ..VerifyReport::default()
+        };
         report.grades.add(view.grade, 1);
         let trouble = |node, what: String| VerifyTrouble { chunk, node, what };
         for piece in absent_pieces(&view.pieces) {
             report.pieces_absent += 1;
             let what = format!("slot {} is {}", piece.slot, state_word(piece.state));
-            report.troubles.push(trouble(Some(piece.node.clone()), what));
+            report
+                .troubles
+                .push(trouble(Some(piece.node.clone()), what));
         }
         let topology = self.map.topology();
-        let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
+        let unknown = || {
+            RpcError::not_found(format!(
+                "pool number {} in this client's cluster map",
+                pool.0
+            ))
+        };
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let piece_length = scheme.piece_length(length);
         let wanted = |slot: u8| {
             // A shard without a recorded digest is compared with zeros, so it always fails.
-            let digest = Some(view.digests.get(usize::from(slot)).copied().unwrap_or_default());
+            let digest = Some(
+                view.digests
+                    .get(usize::from(slot))
+                    .copied()
+                    .unwrap_or_default(),
+            );
             if scheme.is_striped() {
-                Wanted { pool, chunk, slot: Some(slot), length: piece_length, digest, origin }
+                Wanted {
+                    pool,
+                    chunk,
+                    slot: Some(slot),
+                    length: piece_length,
+                    digest,
+                    origin,
+                }
             } else {
                 Wanted::copy(pool, (chunk, origin), length)
             }
         };
-        let live = |disk: DiskId| view.pieces.iter().any(|p| p.disk == disk && p.state == PieceState::Live);
+        let live = |disk: DiskId| {
+            view.pieces
+                .iter()
+                .any(|p| p.disk == disk && p.state == PieceState::Live)
+        };
         for slot in self.map.places(&topology, row, usize::from(chunk.0[31])) {
             if live(slot.disk) {
-                match self.attested(&topology, &slot, pool, (chunk, origin), piece_length).await {
+                match self
+                    .attested(&topology, &slot, pool, (chunk, origin), piece_length)
+                    .await
+                {
                     Ok(()) => report.pieces_attested += 1,
                     Err(error) => {
                         report.count(&error);
-                        report.troubles.push(trouble(Some(slot.target.node.clone()), error.to_string()));
+                        report
+                            .troubles
+                            .push(trouble(Some(slot.target.node.clone()), error.to_string()));
                         continue;
                     }
                 }
             }
-            if (deep && !live(slot.disk)) || (!deep && report.pieces_good >= scheme.needed() as u64) {
+            if (deep && !live(slot.disk)) || (!deep && report.pieces_good >= scheme.needed() as u64)
+            {
                 continue;
             }
             match self.read_slot(&slot, wanted(slot.slot)).await {
@@ -242,17 +293,26 @@ impl ClientInner {
                 }
                 Err(error) if live(slot.disk) => {
                     report.count(&error);
-                    report.troubles.push(trouble(Some(slot.target.node.clone()), error.to_string()));
+                    report
+                        .troubles
+                        .push(trouble(Some(slot.target.node.clone()), error.to_string()));
                 }
                 Err(_) => {}
             }
         }
         // Valid shards only match their committed digests. Fetch the chunk to prove that they decode to it.
         let proven = report.pieces_good >= scheme.needed() as u64 && !scheme.is_striped();
-        let readable = proven || self.fetch_chunk(pool, (chunk, origin), length).await.is_ok();
+        let readable = proven
+            || self
+                .fetch_chunk(pool, (chunk, origin), length)
+                .await
+                .is_ok();
         if !readable {
             report.unreadable = 1;
-            report.troubles.push(trouble(None, "too few pieces are readable to recover the chunk".into()));
+            report.troubles.push(trouble(
+                None,
+                "too few pieces are readable to recover the chunk".into(),
+            ));
         }
         Ok(report)
     }
@@ -268,17 +328,28 @@ impl ClientInner {
         length: u32,
     ) -> Result<(), RpcError> {
         let nonce = wmall_base::random::bytes();
-        let request = AttestRequest { disk: slot.disk, slot: slot.slot, pool, chunk, nonce };
+        let request = AttestRequest {
+            disk: slot.disk,
+            slot: slot.slot,
+            pool,
+            chunk,
+            nonce,
+        };
         let attest = |pass| {
             let request = showing(pass, DataRequest::Attest(request.clone()));
-            async move { self.endpoint.call(&slot.target, &request, ATTEST_TIMEOUT).await }
+            async move {
+                self.endpoint
+                    .call(&slot.target, &request, ATTEST_TIMEOUT)
+                    .await
+            }
         };
         let signed = match self.with_pass(origin, attest).await? {
             Response::Attested(signed) => signed,
             _ => return Err(unexpected()),
         };
         let disk = topology.disks.get(&slot.disk);
-        let disk = disk.ok_or_else(|| RpcError::internal("the slot's disk is not in the cluster map"))?;
+        let disk =
+            disk.ok_or_else(|| RpcError::internal("the slot's disk is not in the cluster map"))?;
         let expected = Attestation {
             disk: disk.id,
             incarnation: disk.incarnation,
@@ -289,17 +360,26 @@ impl ClientInner {
             length,
         };
         let cluster = self.endpoint.peer().cluster;
-        let right = signed.attestation == expected && signed.verify(&cluster, &disk.public_key).is_ok();
-        let wrong =
-            || RpcError::new(ErrorCode::BadReceipt, format!("{} returned an invalid attestation", disk.id));
+        let right =
+            signed.attestation == expected && signed.verify(&cluster, &disk.public_key).is_ok();
+        let wrong = || {
+            RpcError::new(
+                ErrorCode::BadReceipt,
+                format!("{} returned an invalid attestation", disk.id),
+            )
+        };
         if right { Ok(()) } else { Err(wrong()) }
     }
 
     async fn chunk_view(&self, pool: PoolId, chunk: ChunkId) -> Result<ChunkView, RpcError> {
         match self.read(Query::Chunk(chunk)).await? {
             QueryReply::Chunk(views) => {
-                let missing = || RpcError::not_found(format!("chunk {chunk} in pool number {}", pool.0));
-                views.into_iter().find(|v| v.pool == pool).ok_or_else(missing)
+                let missing =
+                    || RpcError::not_found(format!("chunk {chunk} in pool number {}", pool.0));
+                views
+                    .into_iter()
+                    .find(|v| v.pool == pool)
+                    .ok_or_else(missing)
             }
             _ => Err(unexpected()),
         }
@@ -310,7 +390,9 @@ impl ClientInner {
 /// missing until the move ends.
 fn absent_pieces(pieces: &[PieceView]) -> impl Iterator<Item = &PieceView> {
     let slots = pieces.chunk_by(|a, b| a.slot == b.slot);
-    slots.filter(|slot| slot.iter().all(|piece| piece.state != PieceState::Live)).map(|slot| &slot[0])
+    slots
+        .filter(|slot| slot.iter().all(|piece| piece.state != PieceState::Live))
+        .map(|slot| &slot[0])
 }
 
 /// Returns whether an error concerns the node (its clock, its load or the network) rather than the piece.
@@ -333,7 +415,12 @@ mod tests {
     #[test]
     fn a_node_that_can_not_be_asked_says_nothing_of_its_pieces() {
         let mut report = VerifyReport::default();
-        for code in [ErrorCode::Denied, ErrorCode::Timeout, ErrorCode::Unreachable, ErrorCode::Busy] {
+        for code in [
+            ErrorCode::Denied,
+            ErrorCode::Timeout,
+            ErrorCode::Unreachable,
+            ErrorCode::Busy,
+        ] {
             report.count(&RpcError::new(code, "no"));
         }
         assert_eq!((report.pieces_unasked, report.pieces_bad), (4, 0));
@@ -353,25 +440,41 @@ mod tests {
 
     #[test]
     fn a_report_says_how_many_troubles_it_leaves_out() {
-        let trouble = VerifyTrouble { chunk: ChunkId([0; 32]), node: None, what: "bad".into() };
-        let part = VerifyReport { troubles: vec![trouble; 60], ..VerifyReport::default() };
+        let trouble = VerifyTrouble {
+            chunk: ChunkId([0; 32]),
+            node: None,
+            what: "bad".into(),
+        };
+        let part = VerifyReport {
+            troubles: vec![trouble; 60],
+            ..VerifyReport::default()
+        };
         let mut report = VerifyReport::default();
         (0..3).for_each(|_| report.add(part.clone()));
-        assert_eq!((report.troubles.len(), report.troubles_unlisted), (MAX_TROUBLES, 80));
+        assert_eq!(
+            (report.troubles.len(), report.troubles_unlisted),
+            (MAX_TROUBLES, 80)
+        );
     }
 
     #[test]
     fn a_moving_slot_is_absent_only_if_its_old_disk_lacks_the_piece() {
         use PieceState::{Live, Missing, Suspect};
-        let pieces = [(0, Live), (0, Missing), (1, Suspect), (1, Missing), (2, Missing), (3, Live)].map(
-            |(slot, state)| PieceView {
-                slot,
-                disk: DiskId(1),
-                node: "data-1".parse().unwrap(),
-                incarnation: wmall_proto::Incarnation([1; 16]),
-                state,
-            },
-        );
+        let pieces = [
+            (0, Live),
+            (0, Missing),
+            (1, Suspect),
+            (1, Missing),
+            (2, Missing),
+            (3, Live),
+        ]
+        .map(|(slot, state)| PieceView {
+            slot,
+            disk: DiskId(1),
+            node: "data-1".parse().unwrap(),
+            incarnation: wmall_proto::Incarnation([1; 16]),
+            state,
+        });
         let absent = Vec::from_iter(absent_pieces(&pieces).map(|piece| (piece.slot, piece.state)));
         assert_eq!(absent, [(1, Suspect), (2, Missing)]);
     }

@@ -20,16 +20,29 @@ use crate::store::{Client, needs_versions, unexpected};
 impl Client {
     /// Returns `None` below feature level 7.
     async fn read_if_supported(&self, query: Query) -> Result<Option<QueryReply>, ClientError> {
-        Ok(if self.inner.supports_versions().await? { Some(self.inner.read(query).await?) } else { None })
+        Ok(if self.inner.supports_versions().await? {
+            Some(self.inner.read(query).await?)
+        } else {
+            None
+        })
     }
 
     /// Looks up a version, with the start of its chunk list; see [`Client::complete_manifest`].
-    pub async fn version(&self, wanted: &VersionRef, with_parts: bool) -> Result<FoundVersion, ClientError> {
+    pub async fn version(
+        &self,
+        wanted: &VersionRef,
+        with_parts: bool,
+    ) -> Result<FoundVersion, ClientError> {
         self.inner.need_map().await?;
         let inspecting = async { Ok(self.inner.inspect(wanted, with_parts).await) };
         let (place, found) = tokio::try_join!(self.inner.place(&wanted.bucket), inspecting)?;
-        let Ok(FoundVersion::Object(object, mut info)) = found else { return Ok(found?) };
-        let (object, keys) = self.inner.unseal(place, &wanted.bucket, &wanted.name, *object).await?;
+        let Ok(FoundVersion::Object(object, mut info)) = found else {
+            return Ok(found?);
+        };
+        let (object, keys) = self
+            .inner
+            .unseal(place, &wanted.bucket, &wanted.name, *object)
+            .await?;
         if let Some(keys) = keys?.filter(|_| !info.properties.parts.is_empty()) {
             info.properties.parts = keys.open(&info.properties.parts)?.into();
         }
@@ -37,9 +50,13 @@ impl Client {
     }
 
     /// Returns a page of versions, and whether more follow.
-    pub async fn versions(&self, listing: VersionListing) -> Result<(Vec<VersionEntry>, bool), ClientError> {
-        let Some(QueryReply::Versions(mut entries, more)) =
-            self.read_if_supported(Query::Versions(listing.clone())).await?
+    pub async fn versions(
+        &self,
+        listing: VersionListing,
+    ) -> Result<(Vec<VersionEntry>, bool), ClientError> {
+        let Some(QueryReply::Versions(mut entries, more)) = self
+            .read_if_supported(Query::Versions(listing.clone()))
+            .await?
         else {
             let (entries, more) = self
                 .list_tagged(
@@ -49,7 +66,13 @@ impl Client {
                     listing.limit,
                 )
                 .await?;
-            return Ok((entries.into_iter().map(|(entry, etag)| only_version(entry, etag)).collect(), more));
+            return Ok((
+                entries
+                    .into_iter()
+                    .map(|(entry, etag)| only_version(entry, etag))
+                    .collect(),
+                more,
+            ));
         };
         let etags = Vec::from_iter(entries.iter().filter_map(|entry| match &entry.kind {
             VersionKind::Object { etag, .. } => etag.as_deref(),
@@ -83,7 +106,11 @@ impl Client {
                 .map(|()| VersionOutcome::default());
         }
         let command = NameCommand::Version(version, change);
-        match self.inner.command(|request| MetadataRequest::Name { request, command }).await? {
+        match self
+            .inner
+            .command(|request| MetadataRequest::Name { request, command })
+            .await?
+        {
             Response::Version(_, outcome) => Ok(outcome),
             _ => Err(unexpected().into()),
         }
@@ -94,25 +121,44 @@ impl Client {
         if !self.inner.supports_versions().await? {
             return Err(needs_versions().into());
         }
-        self.administer(UserCommand::Configure(bucket, setting)).await
+        self.administer(UserCommand::Configure(bucket, setting))
+            .await
     }
 
     /// Returns a bucket's versioning.
     pub async fn versioning(&self, bucket: BucketName) -> Result<Versioning, ClientError> {
         let reply = self.read_if_supported(Query::Versioning(bucket)).await?;
-        Ok(if let Some(QueryReply::Versioning(versioning)) = reply { versioning } else { Versioning::Off })
+        Ok(if let Some(QueryReply::Versioning(versioning)) = reply {
+            versioning
+        } else {
+            Versioning::Off
+        })
     }
 
     /// Returns a bucket's rights. Needs the scope `admin`.
     pub async fn sharing(&self, bucket: BucketName) -> Result<Sharing, ClientError> {
         let reply = self.read_if_supported(Query::Sharing(bucket)).await?;
-        Ok(if let Some(QueryReply::Sharing(sharing)) = reply { sharing } else { Sharing::default() })
+        Ok(if let Some(QueryReply::Sharing(sharing)) = reply {
+            sharing
+        } else {
+            Sharing::default()
+        })
     }
 
     /// Returns one of a bucket's documents.
-    pub async fn document(&self, bucket: BucketName, kind: Document) -> Result<Option<String>, ClientError> {
-        let reply = self.read_if_supported(Query::Document(bucket, kind)).await?;
-        Ok(if let Some(QueryReply::Document(text)) = reply { text } else { None })
+    pub async fn document(
+        &self,
+        bucket: BucketName,
+        kind: Document,
+    ) -> Result<Option<String>, ClientError> {
+        let reply = self
+            .read_if_supported(Query::Document(bucket, kind))
+            .await?;
+        Ok(if let Some(QueryReply::Document(text)) = reply {
+            text
+        } else {
+            None
+        })
     }
 
     /// Returns whether the caller has a permission on a name, by a scope or a right. Below feature level 7, it only finds
@@ -123,12 +169,20 @@ impl Client {
         name: &ObjectName,
         permission: Permission,
     ) -> Result<bool, ClientError> {
-        let permits =
-            match self.read_if_supported(Query::Permits(bucket.clone(), name.clone(), permission)).await {
-                Ok(None) if permission == Permission::Read => self.is_public(bucket.clone()).await,
-                reply => reply.map(|reply| reply.is_some()),
-            };
-        permits.or_else(|error| if error.code() == ErrorCode::Denied { Ok(false) } else { Err(error) })
+        let permits = match self
+            .read_if_supported(Query::Permits(bucket.clone(), name.clone(), permission))
+            .await
+        {
+            Ok(None) if permission == Permission::Read => self.is_public(bucket.clone()).await,
+            reply => reply.map(|reply| reply.is_some()),
+        };
+        permits.or_else(|error| {
+            if error.code() == ErrorCode::Denied {
+                Ok(false)
+            } else {
+                Err(error)
+            }
+        })
     }
 
     /// Returns the manifest of a part of a multipart upload.
@@ -138,7 +192,10 @@ impl Client {
         upload: Multipart,
         part: &Part,
     ) -> Result<Manifest, ClientError> {
-        match self.read_if_supported(Query::PartFile(bucket, upload, part.number)).await? {
+        match self
+            .read_if_supported(Query::PartFile(bucket, upload, part.number))
+            .await?
+        {
             Some(QueryReply::File(page)) if page.id == part.file => {
                 Ok(self.complete_manifest(page, None).await?.0)
             }
@@ -154,7 +211,9 @@ impl Client {
     /// Tells the leader about this gateway's traffic. For gateways only.
     pub async fn report_traffic(&self, traffic: Traffic) -> Result<(), ClientError> {
         if self.inner.supports_versions().await? {
-            self.inner.ask(MetadataRequest::ReportTraffic(traffic)).await?;
+            self.inner
+                .ask(MetadataRequest::ReportTraffic(traffic))
+                .await?;
         }
         Ok(())
     }
@@ -162,16 +221,31 @@ impl Client {
     /// Returns the gateways that should be running, with their traffic.
     pub async fn traffic(&self) -> Result<Vec<GatewayTraffic>, ClientError> {
         let reply = self.read_if_supported(Query::Traffic).await?;
-        Ok(if let Some(QueryReply::Traffic(gateways)) = reply { gateways } else { Vec::new() })
+        Ok(if let Some(QueryReply::Traffic(gateways)) = reply {
+            gateways
+        } else {
+            Vec::new()
+        })
     }
 }
 
 fn only_version(entry: ListEntry, etag: Option<String>) -> VersionEntry {
     let (name, kind) = match entry {
         ListEntry::Prefix { prefix } => (prefix, VersionKind::Prefix),
-        ListEntry::Object(ObjectEntry { name, record }) => {
-            (name, VersionKind::Object { record, etag, lock: ObjectLock::default(), moved_to: None })
-        }
+        ListEntry::Object(ObjectEntry { name, record }) => (
+            name,
+            VersionKind::Object {
+                record,
+                etag,
+                lock: ObjectLock::default(),
+                moved_to: None,
+            },
+        ),
     };
-    VersionEntry { name, version: VersionId::Null, is_latest: kind != VersionKind::Prefix, kind }
+    VersionEntry {
+        name,
+        version: VersionId::Null,
+        is_latest: kind != VersionKind::Prefix,
+        kind,
+    }
 }

@@ -46,10 +46,23 @@ pub(crate) struct Windows(Mutex<HashMap<NodeName, Arc<Window>>>);
 impl Windows {
     fn of(&self, node: &NodeName) -> Arc<Window> {
         let new = || {
-            let usage = watch::Sender::new(Usage { in_flight: 0, limit: INITIAL_BYTES, done: 0 });
-            Arc::new(Window { queue: Default::default(), usage, progress: Progress::default() })
+            let usage = watch::Sender::new(Usage {
+                in_flight: 0,
+                limit: INITIAL_BYTES,
+                done: 0,
+            });
+            Arc::new(Window {
+                queue: Default::default(),
+                usage,
+                progress: Progress::default(),
+            })
         };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node.clone()).or_insert_with(new).clone()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(node.clone())
+            .or_insert_with(new)
+            .clone()
     }
 
     /// Runs a transfer once it fits in the node's window.
@@ -65,7 +78,8 @@ impl Windows {
         let window = self.of(&target.node);
         let waiting = async {
             let turn = window.queue.lock().await;
-            let fits = |usage: &Usage| usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit;
+            let fits =
+                |usage: &Usage| usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit;
             let room = async { drop(window.usage.subscribe().wait_for(fits).await) };
             // Transfers that have stalled do not use the link.
             let _ = window.progress.timeout(TARGET, room).await;
@@ -80,8 +94,8 @@ impl Windows {
         let output = window.progress.track(transfer).await?;
         window.usage.send_modify(|usage| {
             usage.done += bytes;
-            usage.limit =
-                ((usage.done - done_before) as f64 * TARGET.div_duration_f64(started.elapsed())) as u64;
+            usage.limit = ((usage.done - done_before) as f64
+                * TARGET.div_duration_f64(started.elapsed())) as u64;
         });
         Ok(output)
     }
@@ -96,10 +110,21 @@ mod tests {
     #[tokio::test]
     async fn a_large_transfer_waits_for_the_window_and_a_small_one_does_not() {
         let windows = Windows::default();
-        let target = Target::data(&"data-1".parse().unwrap(), &"10.0.0.1:7500".parse().unwrap());
-        let passes = |bytes| windows.run(&target, bytes, async { Ok::<_, ()>(()) }).now_or_never().is_some();
-        let mut running =
-            Box::pin(windows.run(&target, INITIAL_BYTES, std::future::pending::<Result<(), ()>>()));
+        let target = Target::data(
+            &"data-1".parse().unwrap(),
+            &"10.0.0.1:7500".parse().unwrap(),
+        );
+        let passes = |bytes| {
+            windows
+                .run(&target, bytes, async { Ok::<_, ()>(()) })
+                .now_or_never()
+                .is_some()
+        };
+        let mut running = Box::pin(windows.run(
+            &target,
+            INITIAL_BYTES,
+            std::future::pending::<Result<(), ()>>(),
+        ));
         assert!((&mut running).now_or_never().is_none());
         assert_eq!([4096, MIN_BYTES].map(passes), [true, false]);
         drop(running);

@@ -64,7 +64,10 @@ impl<'a> Written<'a> {
         // The full stop in `kr.` belongs to the currency.
         let is_abbreviation = |at: usize| {
             CURRENCY_WORDS.iter().any(|word| {
-                text[..at].to_lowercase().trim_start_matches(|c: char| !c.is_alphabetic()) == *word
+                text[..at]
+                    .to_lowercase()
+                    .trim_start_matches(|c: char| !c.is_alphabetic())
+                    == *word
             })
         };
         let is_number = |&(at, c): &(usize, char)| {
@@ -74,15 +77,24 @@ impl<'a> Written<'a> {
         if text.len() > 128 {
             return None;
         }
-        let start = text.char_indices().find(|found| is_number(found) || found.1 == ',')?.0;
+        let start = text
+            .char_indices()
+            .find(|found| is_number(found) || found.1 == ',')?
+            .0;
         let end = text.char_indices().rfind(is_number)?.0 + 1;
-        let around: String = [&text[..start], text.get(end..)?].concat().split_whitespace().collect();
-        let (signs, currency): (String, String) =
-            around.chars().partition(|c| "+-\u{2212}\u{2013}()".contains(*c));
+        let around: String = [&text[..start], text.get(end..)?]
+            .concat()
+            .split_whitespace()
+            .collect();
+        let (signs, currency): (String, String) = around
+            .chars()
+            .partition(|c| "+-\u{2212}\u{2013}()".contains(*c));
         let is_negative = match signs.as_str() {
             "" | "+" => false,
             // In Switzerland, `25.-` is 25.00.
-            _ if text[..end].ends_with('.') && text[end..].starts_with(['-', '\u{2212}', '\u{2013}']) => {
+            _ if text[..end].ends_with('.')
+                && text[end..].starts_with(['-', '\u{2212}', '\u{2013}']) =>
+            {
                 return None;
             }
             "-" | "\u{2212}" | "\u{2013}" => true,
@@ -91,10 +103,13 @@ impl<'a> Written<'a> {
         };
         let is_code = currency.len() == 3 && currency.bytes().all(|byte| byte.is_ascii_uppercase());
         let currency = currency.trim_end_matches('.').to_string();
-        let is_country =
-            |letters: &str| letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase());
+        let is_country = |letters: &str| {
+            letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase())
+        };
         let is_currency = is_code
-            || currency.strip_suffix(['$', '¥', '£']).is_some_and(is_country)
+            || currency
+                .strip_suffix(['$', '¥', '£'])
+                .is_some_and(is_country)
             || CURRENCY_WORDS.contains(&currency.to_lowercase().as_str())
             || currency.chars().count() <= 1 && CURRENCY_SIGNS.contains(&currency);
         let currency = if ["元", "￥", "¥元", "￥元"].contains(&currency.as_str()) {
@@ -102,16 +117,28 @@ impl<'a> Written<'a> {
         } else {
             currency
         };
-        is_currency.then_some(Self { is_negative, number: text.get(start..end)?, currency })
+        is_currency.then_some(Self {
+            is_negative,
+            number: text.get(start..end)?,
+            currency,
+        })
     }
 
     /// Returns the value with nine decimals, or `None` if it is not a number with this decimal mark.
     pub(crate) fn value(&self, mark: DecimalMark) -> Option<i128> {
-        let (mark, group) = if mark == DecimalMark::Point { ('.', ',') } else { (',', '.') };
-        let (number, exponent) = self.number.split_once(['e', 'E']).unwrap_or((self.number, "0"));
+        let (mark, group) = if mark == DecimalMark::Point {
+            ('.', ',')
+        } else {
+            (',', '.')
+        };
+        let (number, exponent) = self
+            .number
+            .split_once(['e', 'E'])
+            .unwrap_or((self.number, "0"));
         let (whole, fraction) = number.split_once(mark).unwrap_or((number, ""));
-        let groups: Vec<&str> =
-            whole.split(|c: char| c == group || c.is_whitespace() || "'\u{2019}".contains(c)).collect();
+        let groups: Vec<&str> = whole
+            .split(|c: char| c == group || c.is_whitespace() || "'\u{2019}".contains(c))
+            .collect();
         // Indian numbers have groups of two digits before the last group.
         let is_grouped = match groups.as_slice() {
             [first, middle @ .., last] => {
@@ -126,7 +153,8 @@ impl<'a> Written<'a> {
         let digits = format!("{whole}{fraction}");
         let is_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         // The number of digits up to the last decimal that is kept.
-        let kept = (whole.len() + DECIMALS).saturating_add_signed(exponent.parse::<i8>().ok()?.into());
+        let kept =
+            (whole.len() + DECIMALS).saturating_add_signed(exponent.parse::<i8>().ok()?.into());
         if !is_grouped || !is_digits || kept > MAX_DIGITS + DECIMALS {
             return None;
         }
@@ -137,8 +165,12 @@ impl<'a> Written<'a> {
 
 /// Parses a plain number with an optional sign and decimal point.
 pub(crate) fn plain(text: &str) -> Option<i128> {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b".-".contains(&byte));
-    Written::of(text).filter(|_| is_plain)?.value(DecimalMark::Point)
+    let is_plain = text
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || b".-".contains(&byte));
+    Written::of(text)
+        .filter(|_| is_plain)?
+        .value(DecimalMark::Point)
 }
 
 /// Writes a value with a decimal point, and without trailing zeros.
@@ -146,7 +178,10 @@ pub(crate) fn show(value: i128) -> String {
     let digits = format!("{:010}", value.unsigned_abs());
     let (whole, fraction) = digits.split_at(digits.len() - DECIMALS);
     let sign = if value < 0 { "-" } else { "" };
-    format!("{sign}{whole}.{fraction}").trim_end_matches('0').trim_end_matches('.').into()
+    format!("{sign}{whole}.{fraction}")
+        .trim_end_matches('0')
+        .trim_end_matches('.')
+        .into()
 }
 
 /// The amount of money that earns one point.
@@ -157,7 +192,9 @@ impl FromStr for Per {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_exact = text.split_once('.').is_none_or(|(_, fraction)| fraction.len() <= DECIMALS);
+        let is_exact = text
+            .split_once('.')
+            .is_none_or(|(_, fraction)| fraction.len() <= DECIMALS);
         let per = plain(text.trim()).filter(|per| *per > 0 && is_exact);
         per.map(Self).ok_or_else(|| {
             "write a number above 0 with a decimal point and no separators, such as 1.00".into()
@@ -168,8 +205,9 @@ impl FromStr for Per {
 impl Per {
     /// Returns the whole points of an amount, negative for a refund.
     pub(crate) fn points(self, amount: i128) -> Result<i64, String> {
-        let points =
-            i64::try_from(amount / self.0).ok().filter(|points| (-MAX_POINTS..=MAX_POINTS).contains(points));
+        let points = i64::try_from(amount / self.0)
+            .ok()
+            .filter(|points| (-MAX_POINTS..=MAX_POINTS).contains(points));
         points.ok_or_else(|| format!("the amount would move more than {MAX_POINTS} points"))
     }
 }

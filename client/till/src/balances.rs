@@ -81,13 +81,33 @@ fn scale(till: &Till) -> i128 {
 /// The references of opening balances depend on the member secret, so under another secret they would count again. An
 /// award to the secret's fingerprint, which is reversed immediately, conflicts with that of any other secret.
 async fn bind_secret(till: &Till) -> Result<(), TillError> {
-    let marker = MemberId(till.secret.fingerprint().first_chunk().copied().unwrap_or_default());
+    let marker = MemberId(
+        till.secret
+            .fingerprint()
+            .first_chunk()
+            .copied()
+            .unwrap_or_default(),
+    );
     let sale = String::from("opening#secret");
     let entries = [
-        Entry { reference: sale.clone(), change: till::change(marker, 1, false) },
-        Entry { reference: format!("{sale}-reversed"), change: Change::Reverse { sale, units: Some(1) } },
+        Entry {
+            reference: sale.clone(),
+            change: till::change(marker, 1, false),
+        },
+        Entry {
+            reference: format!("{sale}-reversed"),
+            change: Change::Reverse {
+                sale,
+                units: Some(1),
+            },
+        },
     ];
-    match patiently(|| till.chain.record_entries(&till.key, till.program.merchant, &entries)).await {
+    match patiently(|| {
+        till.chain
+            .record_entries(&till.key, till.program.merchant, &entries)
+    })
+    .await
+    {
         Ok(_) => Ok(()),
         Err(RecordError::Conflict(_)) => Err(invalid(
             1,
@@ -110,31 +130,50 @@ impl Balances {
         options: &FileOptions,
     ) -> Result<Self, TillError> {
         let hint = "name the file's columns, such as --columns member=card,points=balance";
-        let layout = Layout { names: columns.0.clone(), required: 2, essential: &[0, 1], prose: None, hint };
+        let layout = Layout {
+            names: columns.0.clone(),
+            required: 2,
+            essential: &[0, 1],
+            prose: None,
+            hint,
+        };
         let mut rows = Rows::open(input, &layout, options)?;
-        let mut findings = Findings { encoding: rows.encoding, ..Findings::default() };
+        let mut findings = Findings {
+            encoding: rows.encoding,
+            ..Findings::default()
+        };
         let mut notation = Notation::new(options.decimal, ROW_HINT);
         let mut unmarked = BTreeMap::<String, _>::new();
         let profile = Profile::default();
         while let Some(next) = rows.next().transpose() {
-            findings.bad_rows.keep(next.and_then(|(line, [member, points])| {
-                let member = profile.member(&member).map_err(|why| invalid(line, why, ROW_HINT))?;
-                let Some(member) = member.filter(|member| !is_total(member)) else { return Ok(()) };
-                let points = notation.read(line, &points)?;
-                match *unmarked.entry(member.into()).or_insert((line, points)) {
-                    (first, other) if other != points => Err(invalid(
-                        line,
-                        format!("line {first} gives {} other points", quoted(member)),
-                        ROW_HINT,
-                    )),
-                    _ if points.iter().any(|points| points.abs() > MAX_BALANCE) => {
-                        Err(invalid(line, "the member has more than a billion points", hint))
+            findings
+                .bad_rows
+                .keep(next.and_then(|(line, [member, points])| {
+                    let member = profile
+                        .member(&member)
+                        .map_err(|why| invalid(line, why, ROW_HINT))?;
+                    let Some(member) = member.filter(|member| !is_total(member)) else {
+                        return Ok(());
+                    };
+                    let points = notation.read(line, &points)?;
+                    match *unmarked.entry(member.into()).or_insert((line, points)) {
+                        (first, other) if other != points => Err(invalid(
+                            line,
+                            format!("line {first} gives {} other points", quoted(member)),
+                            ROW_HINT,
+                        )),
+                        _ if points.iter().any(|points| points.abs() > MAX_BALANCE) => Err(
+                            invalid(line, "the member has more than a billion points", hint),
+                        ),
+                        _ => Ok(()),
                     }
-                    _ => Ok(()),
-                }
-            }))?;
+                }))?;
             if unmarked.len() > MAX_MEMBERS {
-                return Err(invalid(1, format!("the file has more than {MAX_MEMBERS} members"), "split it"));
+                return Err(invalid(
+                    1,
+                    format!("the file has more than {MAX_MEMBERS} members"),
+                    "split it",
+                ));
             }
         }
         if unmarked.is_empty() {
@@ -142,18 +181,26 @@ impl Balances {
         }
         let mark = findings.bad_rows.keep(notation.mark())?.unwrap_or(0);
         let members = BTreeMap::from_iter(
-            unmarked.into_iter().map(|(member, (line, both))| (member, (line, both[mark]))),
+            unmarked
+                .into_iter()
+                .map(|(member, (line, both))| (member, (line, both[mark]))),
         );
-        let shown = members.iter().take(PREVIEW).map(|(member, (line, points))| {
-            format!("line {line}: member {member:?}: {} points", show(*points))
-        });
+        let shown = members
+            .iter()
+            .take(PREVIEW)
+            .map(|(member, (line, points))| {
+                format!("line {line}: member {member:?}: {} points", show(*points))
+            });
         findings.preview.extend(shown);
         Ok(Self { members, findings })
     }
 
     /// Returns the number of members, and the sum of their points.
     pub fn totals(&self) -> (u64, String) {
-        (self.members.len() as u64, show(self.members.values().map(|(_, points)| points).sum()))
+        (
+            self.members.len() as u64,
+            show(self.members.values().map(|(_, points)| points).sum()),
+        )
     }
 
     /// Records each member's opening balance once. The rows that the ledger rejects are added to `findings`.
@@ -164,11 +211,15 @@ impl Balances {
     pub async fn open(&mut self, till: &Till) -> Result<Recording, TillError> {
         self.findings.bad_rows.check()?;
         let mut groups = Vec::new();
-        for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0) {
+        for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0)
+        {
             if points % scale(till) != 0 {
                 return Err(invalid(
                     line,
-                    format!("{} has more decimals than the merchant's points", show(points)),
+                    format!(
+                        "{} has more decimals than the merchant's points",
+                        show(points)
+                    ),
                     "round the balances",
                 ));
             }
@@ -182,7 +233,10 @@ impl Balances {
         let mut recording = Recording::default();
         for part in groups.chunks(MAX_ENTRIES) {
             let batch = patiently(|| till.record_groups(part.to_vec())).await;
-            let batch = batch.map_err(|source| TillError::Ledger { line: part[0].0 as u64, source })?;
+            let batch = batch.map_err(|source| TillError::Ledger {
+                line: part[0].0 as u64,
+                source,
+            })?;
             till::add(&mut recording, batch.entries);
             for (line, code) in batch.rejected {
                 let (reason, hint) = match code {
@@ -214,19 +268,30 @@ impl Balances {
         let read = |(number, (_, own)): (String, (u64, i128))| async move {
             let customer = Customer::Member(till.secret.exact_member(&number));
             let card = till.chain.card(asset, &customer).await?;
-            Ok::<_, ChainError>((number, own, card, till.chain.pending_points(asset, &customer).await?))
+            Ok::<_, ChainError>((
+                number,
+                own,
+                card,
+                till.chain.pending_points(asset, &customer).await?,
+            ))
         };
-        let mut all = stream::iter(self.members.clone()).map(read).buffered(CONCURRENT_READS);
+        let mut all = stream::iter(self.members.clone())
+            .map(read)
+            .buffered(CONCURRENT_READS);
         let mut comparison = Comparison::default();
         let mut unlisted = till.program.held;
         while let Some((member, own, card, pending)) = all.try_next().await? {
             unlisted = unlisted.saturating_sub(card.balance);
-            match (i128::from(card.balance) + i128::from(pending) - i128::from(card.debt)) * scale(till) {
+            match (i128::from(card.balance) + i128::from(pending) - i128::from(card.debt))
+                * scale(till)
+            {
                 _ if card.account.is_some() => comparison.linked.push(member),
                 ledger if ledger == own => comparison.equal += 1,
-                ledger => {
-                    comparison.differences.push(Difference { member, own: show(own), ledger: show(ledger) })
-                }
+                ledger => comparison.differences.push(Difference {
+                    member,
+                    own: show(own),
+                    ledger: show(ledger),
+                }),
             }
         }
         comparison.unlisted = (unlisted > 0).then(|| show(i128::from(unlisted) * scale(till)));

@@ -93,14 +93,17 @@ impl Shared {
         let mut postponed = BTreeSet::new();
         let mut kept = 0;
         loop {
-            let waiting = queue::with(&self.queue, move |queue| queue.read(kept, MAX_ENTRIES)).await?;
+            let waiting =
+                queue::with(&self.queue, move |queue| queue.read(kept, MAX_ENTRIES)).await?;
             let is_postponed = |sale: &&Queued| postponed.contains(sale.subject());
             if let count @ 1.. = waiting.iter().take_while(is_postponed).count() {
                 kept += count;
                 continue;
             }
             let count = (0..waiting.len())
-                .take_while(|at| !is_postponed(&&waiting[*at]) && till::fits(&waiting[..*at], &waiting[*at]))
+                .take_while(|at| {
+                    !is_postponed(&&waiting[*at]) && till::fits(&waiting[..*at], &waiting[*at])
+                })
                 .count();
             let batch = self.till.record(&waiting[..count]).await?;
             let rejected = BTreeMap::from_iter(batch.rejected);
@@ -116,7 +119,8 @@ impl Shared {
                         queue::with(&self.queue, move |queue| queue.reject(kept, &reason)).await?;
                     }
                     None if batch.skipped.contains(&index) => {
-                        queue::with(&self.queue, move |queue| queue.reject(kept, till::SKIPPED)).await?;
+                        queue::with(&self.queue, move |queue| queue.reject(kept, till::SKIPPED))
+                            .await?;
                     }
                     None => queue::with(&self.queue, move |queue| queue.remove(kept)).await?,
                 }
@@ -156,7 +160,9 @@ impl Shared {
     }
 
     async fn notify(&self) -> Infallible {
-        let Some(notifier) = &self.notifier else { return std::future::pending().await };
+        let Some(notifier) = &self.notifier else {
+            return std::future::pending().await;
+        };
         tokio::select! {
             never = self.repeat("read redemptions", || notifier.collect(&self.till)) => never,
             never = self.repeat("post notices", || notifier.post(&self.till)) => never,
@@ -165,15 +171,28 @@ impl Shared {
 }
 
 fn respond(status: StatusCode, body: &Value) -> Response {
-    (status, [(header::CONTENT_TYPE, "application/json")], format!("{body}\n")).into_response()
+    (
+        status,
+        [(header::CONTENT_TYPE, "application/json")],
+        format!("{body}\n"),
+    )
+        .into_response()
 }
 
 fn fail(status: StatusCode, code: &str, reason: &str) -> Response {
-    respond(status, &json!({ "error": { "code": code, "reason": reason } }))
+    respond(
+        status,
+        &json!({ "error": { "code": code, "reason": reason } }),
+    )
 }
 
 async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: Bytes) -> Response {
-    let skipped = || respond(StatusCode::OK, &json!({ "status": "skipped", "points": "0" }));
+    let skipped = || {
+        respond(
+            StatusCode::OK,
+            &json!({ "status": "skipped", "points": "0" }),
+        )
+    };
     if shared.webhook.is_ping(&body) {
         return skipped();
     }
@@ -192,38 +211,72 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
     let points = sale.points.to_string();
     // The notification is sent from the blocking thread, because a closed connection cancels this handler.
     let sender = shared.clone();
-    let pushed =
-        queue::with(&shared.queue, move |queue| queue.push(&sale).inspect(|_| sender.has_sales.notify_one()))
-            .await;
-    shared.report("store a sale", pushed.as_ref().err().map(|error| error as _));
+    let pushed = queue::with(&shared.queue, move |queue| {
+        queue.push(&sale).inspect(|_| sender.has_sales.notify_one())
+    })
+    .await;
+    shared.report(
+        "store a sale",
+        pushed.as_ref().err().map(|error| error as _),
+    );
     match pushed {
-        Ok(Pushed::Stored) => respond(StatusCode::ACCEPTED, &json!({ "status": "queued", "points": points })),
+        Ok(Pushed::Stored) => respond(
+            StatusCode::ACCEPTED,
+            &json!({ "status": "queued", "points": points }),
+        ),
         Ok(Pushed::Conflict) => fail(
             StatusCode::CONFLICT,
             "reference_used",
             "a queued sale has this reference with other content",
         ),
-        Ok(Pushed::Full) => {
-            fail(StatusCode::SERVICE_UNAVAILABLE, "queue_full", "the queue is full; retry later")
-        }
-        Err(error) => fail(StatusCode::SERVICE_UNAVAILABLE, "not_stored", &format!("{error}; retry later")),
+        Ok(Pushed::Full) => fail(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "queue_full",
+            "the queue is full; retry later",
+        ),
+        Err(error) => fail(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "not_stored",
+            &format!("{error}; retry later"),
+        ),
     }
 }
 
 async fn health(State(shared): State<Arc<Shared>>) -> Response {
     let sales = queue::with(&shared.queue, |queue| Ok((queue.len(), queue.rejected()?))).await;
     let notices = match &shared.notifier {
-        Some(notifier) => queue::with(&notifier.queue, |queue| Ok((queue.len(), queue.rejected()?))).await,
+        Some(notifier) => {
+            queue::with(&notifier.queue, |queue| {
+                Ok((queue.len(), queue.rejected()?))
+            })
+            .await
+        }
         None => Ok((0, 0)),
     };
-    let error = shared.errors.lock().unwrap_or_else(PoisonError::into_inner).values().next().cloned();
-    let error = error.or(sales.as_ref().and(notices.as_ref()).err().map(ToString::to_string));
+    let error = shared
+        .errors
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .values()
+        .next()
+        .cloned();
+    let error = error.or(sales
+        .as_ref()
+        .and(notices.as_ref())
+        .err()
+        .map(ToString::to_string));
     let (queued, rejected_sales) = sales.unwrap_or_default();
     let (notices, rejected_notices) = notices.unwrap_or_default();
     let rejected = rejected_sales + rejected_notices;
-    let status =
-        if error.is_none() && rejected == 0 { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    respond(status, &json!({ "queued": queued, "notices": notices, "rejected": rejected, "error": error }))
+    let status = if error.is_none() && rejected == 0 {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    respond(
+        status,
+        &json!({ "queued": queued, "notices": notices, "rejected": rejected, "error": error }),
+    )
 }
 
 /// A webhook server that has its queue and its socket.
@@ -247,27 +300,55 @@ impl Connector {
     /// # Errors
     ///
     /// Fails like [`Self::bind`], if the profile lacks `[webhook]` or needs `public_url`, or if notices cannot start.
-    pub async fn bind_to(till: Till, options: ConnectorOptions, source: Source) -> io::Result<Self> {
-        let ConnectorOptions { directory, listen, tls, webhook_secret, per } = options;
-        let at =
-            |place: &dyn std::fmt::Display, error: io::Error| io::Error::other(format!("{place}: {error}"));
+    pub async fn bind_to(
+        till: Till,
+        options: ConnectorOptions,
+        source: Source,
+    ) -> io::Result<Self> {
+        let ConnectorOptions {
+            directory,
+            listen,
+            tls,
+            webhook_secret,
+            per,
+        } = options;
+        let at = |place: &dyn std::fmt::Display, error: io::Error| {
+            io::Error::other(format!("{place}: {error}"))
+        };
         let queue = Queue::open(&directory, &till.program.merchant)
             .map_err(|error| at(&directory.display(), error))?;
-        let listener =
-            Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await.map_err(|error| at(&listen, error))?;
+        let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS)
+            .await
+            .map_err(|error| at(&listen, error))?;
         let webhook = Webhook::new(source.profile, &webhook_secret, source.public_url, per)
             .map_err(io::Error::other)?;
         let mut notifier = None;
         if let Some(url) = source.notify_url {
-            let opened =
-                Notifier::open(&till, &directory.join("notices"), &url, &webhook_secret, source.members)
-                    .await;
-            notifier = Some(opened.map_err(|why| io::Error::other(format!("cannot send notices: {why}")))?);
+            let opened = Notifier::open(
+                &till,
+                &directory.join("notices"),
+                &url,
+                &webhook_secret,
+                source.members,
+            )
+            .await;
+            notifier = Some(
+                opened.map_err(|why| io::Error::other(format!("cannot send notices: {why}")))?,
+            );
         }
         let queue = Arc::new(Mutex::new(queue));
-        let shared =
-            Shared { till, webhook, queue, has_sales: Notify::new(), notifier, errors: Mutex::default() };
-        Ok(Self { shared: Arc::new(shared), listener })
+        let shared = Shared {
+            till,
+            webhook,
+            queue,
+            has_sales: Notify::new(),
+            notifier,
+            errors: Mutex::default(),
+        };
+        Ok(Self {
+            shared: Arc::new(shared),
+            listener,
+        })
     }
 
     /// Returns the address that the connector listens on.
@@ -285,8 +366,12 @@ impl Connector {
     ///
     /// Fails if the server stops.
     pub async fn run(self) -> io::Result<()> {
-        let routes = axum::Router::new().route("/sales", post(receive)).route("/healthz", get(health));
-        let routes = routes.layer(DefaultBodyLimit::max(MAX_BODY)).with_state(self.shared.clone());
+        let routes = axum::Router::new()
+            .route("/sales", post(receive))
+            .route("/healthz", get(health));
+        let routes = routes
+            .layer(DefaultBodyLimit::max(MAX_BODY))
+            .with_state(self.shared.clone());
         tokio::select! {
             served = axum::serve(self.listener, routes) => served,
             never = self.shared.repeat(RECORD, || self.shared.send()) => match never {},

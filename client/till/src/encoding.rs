@@ -21,9 +21,15 @@ impl FromStr for Encoding {
     type Err = &'static str;
 
     fn from_str(name: &str) -> Result<Self, &'static str> {
-        let name = if name.eq_ignore_ascii_case("cp936") { "gbk" } else { name };
+        let name = if name.eq_ignore_ascii_case("cp936") {
+            "gbk"
+        } else {
+            name
+        };
         let found = encoding_rs::Encoding::for_label_no_replacement(name.as_bytes());
-        found.map(Self).ok_or("write a name such as utf-8, gbk, big5, shift_jis or windows-1252")
+        found
+            .map(Self)
+            .ok_or("write a name such as utf-8, gbk, big5, shift_jis or windows-1252")
     }
 }
 
@@ -37,10 +43,12 @@ pub(crate) struct Detected {
 
 /// Western text has its accents within words, and single signs between them.
 fn is_western(sample: &[u8]) -> bool {
-    let words = sample.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic() || *byte == 0xa0);
+    let words =
+        sample.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic() || *byte == 0xa0);
     words.into_iter().all(|word| {
         word.len() < 2
-            || word.iter().any(u8::is_ascii_lowercase) && word.split(u8::is_ascii).all(|run| run.len() < 3)
+            || word.iter().any(u8::is_ascii_lowercase)
+                && word.split(u8::is_ascii).all(|run| run.len() < 3)
             || word.split(u8::is_ascii).all(|run| run.len() < 2)
     })
 }
@@ -50,24 +58,45 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
     detector.feed(sample, true);
     let guess = detector.guess(None, Utf8Detection::Deny);
     let in_china = detector.guess(Some(b"cn"), Utf8Detection::Deny);
-    let read = |encoding: &'static encoding_rs::Encoding| encoding.decode_without_bom_handling(sample).0;
+    let read =
+        |encoding: &'static encoding_rs::Encoding| encoding.decode_without_bom_handling(sample).0;
     if is_western(sample) && read(guess) == read(WINDOWS_1252) {
-        return Detected { encoding: WINDOWS_1252, doubt: None, is_mixed: false };
+        return Detected {
+            encoding: WINDOWS_1252,
+            doubt: None,
+            is_mixed: false,
+        };
     }
-    let variety = std::collections::BTreeSet::from_iter(sample.iter().filter(|byte| !byte.is_ascii())).len();
+    let variety =
+        std::collections::BTreeSet::from_iter(sample.iter().filter(|byte| !byte.is_ascii())).len();
     let encoding = if variety >= ENOUGH { guess } else { in_china };
     let example = |encoding: &'static encoding_rs::Encoding| {
         let text = String::from_iter(
-            read(encoding).chars().skip_while(char::is_ascii).take_while(|c| !c.is_ascii()).take(8),
+            read(encoding)
+                .chars()
+                .skip_while(char::is_ascii)
+                .take_while(|c| !c.is_ascii())
+                .take(8),
         );
         format!("{text:?} in {}", encoding.name())
     };
-    let other = [guess, WINDOWS_1252].into_iter().find(|other| *other != encoding).unwrap_or(GBK);
+    let other = [guess, WINDOWS_1252]
+        .into_iter()
+        .find(|other| *other != encoding)
+        .unwrap_or(GBK);
     let doubt = match has_utf_8 {
-        true => Some(format!("some lines are UTF-8, and others have {}", example(encoding))),
-        false => (variety < ENOUGH).then(|| format!("it has {}, or {}", example(encoding), example(other))),
+        true => Some(format!(
+            "some lines are UTF-8, and others have {}",
+            example(encoding)
+        )),
+        false => (variety < ENOUGH)
+            .then(|| format!("it has {}, or {}", example(encoding), example(other))),
     };
-    Detected { encoding, doubt, is_mixed: has_utf_8 }
+    Detected {
+        encoding,
+        doubt,
+        is_mixed: has_utf_8,
+    }
 }
 
 /// Returns a doubt if valid UTF-8 reads as well as a few words of GBK, such as 茅台.
@@ -75,20 +104,28 @@ fn doubt_of_utf_8(text: &str) -> Option<String> {
     let word = text
         .split(|c: char| c.is_ascii() && !c.is_ascii_alphabetic())
         .find(|word| word.len() >= 4 && !word.contains(|c: char| c.is_ascii()))?;
-    let fits = text.bytes().all(|byte| byte.is_ascii() || (0xa1..0xe0).contains(&byte));
+    let fits = text
+        .bytes()
+        .all(|byte| byte.is_ascii() || (0xa1..0xe0).contains(&byte));
     fits.then(|| {
-        format!("it has {} in UTF-8, or {} in GBK", quoted(word), quoted(&GBK.decode(word.as_bytes()).0))
+        format!(
+            "it has {} in UTF-8, or {} in GBK",
+            quoted(word),
+            quoted(&GBK.decode(word.as_bytes()).0)
+        )
     })
 }
 
 pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
     let mut input = BufReader::new(input);
     let start = input.fill_buf()?;
-    let marked = encoding_rs::Encoding::for_bom(start).map(|(encoding, _)| encoding).or(match start {
-        [1..=255, 0, ..] => Some(UTF_16LE),
-        [0, 1..=255, ..] => Some(UTF_16BE),
-        _ => None,
-    });
+    let marked = encoding_rs::Encoding::for_bom(start)
+        .map(|(encoding, _)| encoding)
+        .or(match start {
+            [1..=255, 0, ..] => Some(UTF_16LE),
+            [0, 1..=255, ..] => Some(UTF_16BE),
+            _ => None,
+        });
     let mut sample = Vec::new();
     let mut piece = Vec::new();
     let mut has_utf_8 = false;
@@ -99,12 +136,22 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
     {
         let is_end = |byte: &u8| b"\r\n".contains(byte);
         let is_last = input.fill_buf()?.is_empty();
-        let whole = piece.iter().rposition(is_end).filter(|_| !is_last).map_or(piece.len(), |at| at + 1);
-        for line in piece[..whole].split_inclusive(is_end).filter(|line| !line.is_ascii()) {
+        let whole = piece
+            .iter()
+            .rposition(is_end)
+            .filter(|_| !is_last)
+            .map_or(piece.len(), |at| at + 1);
+        for line in piece[..whole]
+            .split_inclusive(is_end)
+            .filter(|line| !line.is_ascii())
+        {
             match std::str::from_utf8(line) {
                 // A few GBK characters are valid UTF-8 by chance, but hardly ever as two Chinese ones.
                 Ok(text) => {
-                    has_utf_8 |= text.matches(|c| ('一'..='龥').contains(&c)).nth(1).is_some();
+                    has_utf_8 |= text
+                        .matches(|c| ('一'..='龥').contains(&c))
+                        .nth(1)
+                        .is_some();
                     valid.extend((valid.len() < SAMPLE).then_some(text));
                 }
                 Err(_) => sample.extend(line),
@@ -113,7 +160,11 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
         piece.drain(..whole);
     }
     Ok(if sample.is_empty() {
-        Detected { encoding: marked.unwrap_or(UTF_8), doubt: doubt_of_utf_8(&valid), is_mixed: false }
+        Detected {
+            encoding: marked.unwrap_or(UTF_8),
+            doubt: doubt_of_utf_8(&valid),
+            is_mixed: false,
+        }
     } else {
         weigh(&sample, has_utf_8)
     })
@@ -128,9 +179,15 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
     if let Some(text) = wmall_runtime::text::decode(bytes) {
         return Ok(text);
     }
-    let invalid =
-        |cause: &str| io::Error::new(io::ErrorKind::InvalidData, format!("{cause}; save it as UTF-8"));
-    let Detected { encoding, doubt, .. } = detect(bytes)?;
+    let invalid = |cause: &str| {
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("{cause}; save it as UTF-8"),
+        )
+    };
+    let Detected {
+        encoding, doubt, ..
+    } = detect(bytes)?;
     let (text, _, is_malformed) = encoding.decode(bytes);
     if is_malformed || text.contains(|c: char| c.is_control() && !c.is_whitespace()) {
         return Err(invalid("not a text file"));

@@ -57,7 +57,11 @@ pub enum TillError {
 }
 
 pub(crate) fn invalid(line: u64, why: impl Into<String>, hint: &'static str) -> TillError {
-    TillError::Invalid { line, why: why.into(), hint }
+    TillError::Invalid {
+        line,
+        why: why.into(),
+        hint,
+    }
 }
 
 /// Quotes the start of a field for a message.
@@ -102,8 +106,21 @@ impl BadRows {
 
     /// Lists the error of one row, so that reading can continue. Other errors are returned.
     pub(crate) fn keep<T>(&mut self, result: Result<T, TillError>) -> Result<Option<T>, TillError> {
-        let Err(TillError::Invalid { line, why: reason, hint }) = result else { return result.map(Some) };
-        self.push(BadRow { line, reason, hint, result: None, reference: String::new() });
+        let Err(TillError::Invalid {
+            line,
+            why: reason,
+            hint,
+        }) = result
+        else {
+            return result.map(Some);
+        };
+        self.push(BadRow {
+            line,
+            reason,
+            hint,
+            result: None,
+            reference: String::new(),
+        });
         Ok(None)
     }
 
@@ -113,13 +130,25 @@ impl BadRows {
     ///
     /// Returns the error of the first row.
     pub fn check(&self) -> Result<(), TillError> {
-        let Some(BadRow { line, reason, hint, result, reference }) = self.rows.first().cloned() else {
+        let Some(BadRow {
+            line,
+            reason,
+            hint,
+            result,
+            reference,
+        }) = self.rows.first().cloned()
+        else {
             return Ok(());
         };
         Err(match result {
             None => invalid(line, reason, hint),
-            Some(wmall_chain_runtime::points::ENTRY_CONFLICT) => TillError::Conflict { line, reference },
-            Some(code) => TillError::Ledger { line, source: RecordError::Rejected { code, reason } },
+            Some(wmall_chain_runtime::points::ENTRY_CONFLICT) => {
+                TillError::Conflict { line, reference }
+            }
+            Some(code) => TillError::Ledger {
+                line,
+                source: RecordError::Rejected { code, reason },
+            },
         })
     }
 }

@@ -45,16 +45,44 @@ impl ExportOptions {
     }
 
     fn open(&self, input: impl Read) -> Result<Rows<7>, TillError> {
-        let missing =
-            || invalid(1, "the profile has no section [file]", "add one; docs/guides/till.md has an example");
-        let FileFields { reference, member, amount, status, kind, refunded, sale, .. } =
-            self.profile.file.clone().ok_or_else(missing)?;
-        let usual = [Some(reference), Some(member), Some(amount), status, kind, refunded, sale];
+        let missing = || {
+            invalid(
+                1,
+                "the profile has no section [file]",
+                "add one; docs/guides/till.md has an example",
+            )
+        };
+        let FileFields {
+            reference,
+            member,
+            amount,
+            status,
+            kind,
+            refunded,
+            sale,
+            ..
+        } = self.profile.file.clone().ok_or_else(missing)?;
+        let usual = [
+            Some(reference),
+            Some(member),
+            Some(amount),
+            status,
+            kind,
+            refunded,
+            sale,
+        ];
         let names = std::array::from_fn(|role| {
             let name = self.columns.0[role].as_deref().or(usual[role].as_deref());
-            name.filter(|name| *name != "none").map_or(UNUSED.into(), folded)
+            name.filter(|name| *name != "none")
+                .map_or(UNUSED.into(), folded)
         });
-        let layout = Layout { names, required: 3, essential: &[0, 2], prose: None, hint: COLUMNS_HINT };
+        let layout = Layout {
+            names,
+            required: 3,
+            essential: &[0, 2],
+            prose: None,
+            hint: COLUMNS_HINT,
+        };
         let rows = Rows::open(input, &layout, &self.file)?;
         let is_needed =
             |role: usize| self.columns.0[role].is_some() || !self.profile.statuses.others_are_paid;
@@ -94,8 +122,12 @@ pub struct Export {
 fn preview((line, amount, sale): &Placed) -> String {
     let effect = match &sale.refund {
         Some(Refund::Leaves(_)) if sale.points == 0 => "void".into(),
-        Some(Refund::Leaves(kept)) => format!("{} points, of which refunds leave {kept}", sale.points),
-        Some(Refund::Of { sale: Some(of), .. }) => format!("{} points, refunding {of:?}", sale.points),
+        Some(Refund::Leaves(kept)) => {
+            format!("{} points, of which refunds leave {kept}", sale.points)
+        }
+        Some(Refund::Of { sale: Some(of), .. }) => {
+            format!("{} points, refunding {of:?}", sale.points)
+        }
         _ => format!("{} points", sale.points),
     };
     let member = sale.member.as_deref().unwrap_or_default();
@@ -118,10 +150,17 @@ impl Export {
         mark: Option<DecimalMark>,
         per: Per,
     ) -> Result<Self, TillError> {
-        let file = FileOptions { decimal: mark, ..FileOptions::default() };
+        let file = FileOptions {
+            decimal: mark,
+            ..FileOptions::default()
+        };
         let export = Self::inspect(
             input,
-            &ExportOptions { columns: columns.clone(), file, ..Default::default() },
+            &ExportOptions {
+                columns: columns.clone(),
+                file,
+                ..Default::default()
+            },
             per,
         )?;
         export.findings.bad_rows.check().map(|()| export)
@@ -134,7 +173,10 @@ impl Export {
     /// [`TillError::Invalid`] if the file as a whole cannot be read.
     pub fn inspect(input: impl Read, options: &ExportOptions, per: Per) -> Result<Self, TillError> {
         let mut rows = options.open(input)?;
-        let findings = Findings { encoding: rows.encoding, ..Findings::default() };
+        let findings = Findings {
+            encoding: rows.encoding,
+            ..Findings::default()
+        };
         let mut this = Self {
             sales: Spool::new()?,
             totals: Totals::default(),
@@ -147,9 +189,14 @@ impl Export {
         while let Some(next) = rows.next().transpose() {
             this.totals.rows += 1;
             if this.totals.rows > MAX_ROWS {
-                return Err(invalid(MAX_ROWS, format!("the file has more than {MAX_ROWS} rows"), "split it"));
+                return Err(invalid(
+                    MAX_ROWS,
+                    format!("the file has more than {MAX_ROWS} rows"),
+                    "split it",
+                ));
             }
-            let row = next.and_then(|(line, fields)| this.parse(line, fields, &rows, options, &mut notation));
+            let row = next
+                .and_then(|(line, fields)| this.parse(line, fields, &rows, options, &mut notation));
             if let Some(row) = this.findings.bad_rows.keep(row)?.flatten() {
                 unmarked.push(&row)?;
             }
@@ -181,17 +228,23 @@ impl Export {
             return Ok(None);
         }
         if has_total_label {
-            self.findings.warn(format!("line {line} counts as a sale, although a column calls it a total"));
+            self.findings.warn(format!(
+                "line {line} counts as a sale, although a column calls it a total"
+            ));
         }
         let member = options.profile.member(member).map_err(bad_row)?;
         let mut statuses = vec![Status::Paid];
-        for (_, text) in [(3, status), (4, kind)].into_iter().filter(|(role, _)| rows.has(*role)) {
+        for (_, text) in [(3, status), (4, kind)]
+            .into_iter()
+            .filter(|(role, _)| rows.has(*role))
+        {
             match options.profile.status(text) {
                 Ok(Some(known)) => statuses.push(known),
                 _ if member.is_none() => {}
-                Ok(None) => self
-                    .findings
-                    .warn(format!("the status {} counts as paid; a --profile can change that", quoted(text))),
+                Ok(None) => self.findings.warn(format!(
+                    "the status {} counts as paid; a --profile can change that",
+                    quoted(text)
+                )),
                 Err(why) => {
                     return Err(invalid(
                         line,
@@ -203,7 +256,8 @@ impl Export {
         }
         let status = statuses.iter().copied().max().unwrap_or(Status::Paid);
         // Only one row of a receipt may name the member, and a refund can take it from its sale.
-        let may_inherit = options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
+        let may_inherit =
+            options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
             if amount.starts_with('-') && !rows.has(6) {
                 self.findings.warn("refunds without a member are skipped; if a column names their sale, add --columns sale=HEADER".into());
@@ -213,12 +267,14 @@ impl Export {
         }
         self.not_paid += u64::from(status >= Status::Unpaid);
         // A voided refund leaves its sale as it is.
-        if status == Status::Unpaid || status == Status::Void && statuses.contains(&Status::Refund) {
+        if status == Status::Unpaid || status == Status::Void && statuses.contains(&Status::Refund)
+        {
             return Ok(None);
         }
         if member.is_some_and(|member| member.contains(|c| ('０'..='ｚ').contains(&c))) {
-            self.findings
-                .warn("members in full-width characters, such as １２, differ from those in ASCII".into());
+            self.findings.warn(
+                "members in full-width characters, such as １２, differ from those in ASCII".into(),
+            );
         }
         let says = Statement {
             reference: reference(receipt).map_err(bad_row)?.into(),
@@ -230,9 +286,15 @@ impl Export {
                 .filter(|sale| !["", "-"].contains(sale))
                 .map(Into::into),
         };
-        let refunded =
-            if ["", "-"].contains(&refunded.as_str()) { [0; 2] } else { notation.read(line, refunded)? };
-        Ok(Some((Row { line, rest, says }, [notation.read(line, amount)?, refunded])))
+        let refunded = if ["", "-"].contains(&refunded.as_str()) {
+            [0; 2]
+        } else {
+            notation.read(line, refunded)?
+        };
+        Ok(Some((
+            Row { line, rest, says },
+            [notation.read(line, amount)?, refunded],
+        )))
     }
 
     /// Joins the rows into sales, and completes the totals.
@@ -243,7 +305,12 @@ impl Export {
         lines: Option<Lines>,
         per: Per,
     ) -> Result<(), TillError> {
-        let Self { sales, totals, findings, .. } = self;
+        let Self {
+            sales,
+            totals,
+            findings,
+            ..
+        } = self;
         let mut references = Groups::new()?;
         let mut members = Groups::new()?;
         let mut last = 0;
@@ -251,7 +318,10 @@ impl Export {
             let (mut row, amounts) = row?;
             [row.says.amount, row.says.refunded] = amounts.map(|both| both[mark]);
             last = row.line;
-            row.says.member.iter().try_for_each(|member| members.push(member, ()))?;
+            row.says
+                .member
+                .iter()
+                .try_for_each(|member| members.push(member, ()))?;
             references.push(&row.says.reference.clone(), row)?;
         }
         members.for_each(|_| {
@@ -286,7 +356,9 @@ for placed in found {
         ordered.for_each(|group| {
             for (_, placed) in group {
                 totals.count(&placed.2);
-                findings.preview.extend((findings.preview.len() < PREVIEW).then(|| preview(placed)));
+                findings
+                    .preview
+                    .extend((findings.preview.len() < PREVIEW).then(|| preview(placed)));
                 if placed.2.has_effect() {
                     sales.push(placed)?;
                 }
@@ -294,8 +366,10 @@ for placed in found {
             Ok(())
         })?;
         if totals.duplicates > 0 {
-            findings
-                .warn("repeated rows count once; if they are items of one receipt, add --lines sum".into());
+            findings.warn(
+                "repeated rows count once; if they are items of one receipt, add --lines sum"
+                    .into(),
+            );
         }
         Ok(())
     }
@@ -305,7 +379,11 @@ for placed in found {
     /// # Errors
     ///
     /// As [`Self::record`], or [`TillError::Conflict`].
-    pub async fn send(&mut self, till: &Till, progress: impl Fn(Recording)) -> Result<Recording, TillError> {
+    pub async fn send(
+        &mut self,
+        till: &Till,
+        progress: impl Fn(Recording),
+    ) -> Result<Recording, TillError> {
         let (recording, rejected) = self.record(till, progress).await?;
         rejected.check().map(|()| recording)
     }
@@ -333,21 +411,36 @@ for placed in found {
         loop {
             let mut lines = Vec::new();
             let mut sales = Vec::new();
-            while let Some(next) =
-                all.next_if(|next| next.as_ref().map_or(true, |(_, sale)| till::fits(&sales, sale)))
-            {
+            while let Some(next) = all.next_if(|next| {
+                next.as_ref()
+                    .map_or(true, |(_, sale)| till::fits(&sales, sale))
+            }) {
                 let (line, sale) = next?;
                 lines.push(line);
                 sales.push(sale);
             }
-            let Some(&line) = lines.first() else { return Ok((recording, rejected)) };
+            let Some(&line) = lines.first() else {
+                return Ok((recording, rejected));
+            };
             let batch = patiently(|| till.record(&sales))
                 .await
                 .map_err(|source| TillError::Ledger { line, source })?;
-            if batch.rejected.iter().filter(|(_, code)| *code == DAILY_LIMIT).count() >= MAX_OVER_LIMIT {
-                let source = RecordError::Rejected { code: DAILY_LIMIT, reason: explain(DAILY_LIMIT) };
+            if batch
+                .rejected
+                .iter()
+                .filter(|(_, code)| *code == DAILY_LIMIT)
+                .count()
+                >= MAX_OVER_LIMIT
+            {
+                let source = RecordError::Rejected {
+                    code: DAILY_LIMIT,
+                    reason: explain(DAILY_LIMIT),
+                };
                 return Err(TillError::Ledger {
-                    line: rejected.rows.first().map_or(lines[batch.rejected[0].0], |row| row.line),
+                    line: rejected
+                        .rows
+                        .first()
+                        .map_or(lines[batch.rejected[0].0], |row| row.line),
                     source,
                 });
             }
@@ -358,7 +451,8 @@ for placed in found {
                 ));
             }
             for index in batch.skipped {
-                self.findings.warn(format!("line {}: {}", lines[index], till::SKIPPED));
+                self.findings
+                    .warn(format!("line {}: {}", lines[index], till::SKIPPED));
             }
             for (index, code) in batch.rejected {
                 let reference = sales[index].reference.clone();

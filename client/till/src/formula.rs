@@ -2,15 +2,22 @@
 
 /// Starts a CSV file with the byte order mark and the line ends that spreadsheets expect.
 pub fn spreadsheet() -> csv::Writer<Vec<u8>> {
-    csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer("\u{feff}".as_bytes().to_vec())
+    csv::WriterBuilder::new()
+        .terminator(csv::Terminator::CRLF)
+        .from_writer("\u{feff}".as_bytes().to_vec())
 }
 
 /// Keeps a spreadsheet from running text as a formula, also if it splits cells at semicolons.
 pub fn inert(text: &str) -> String {
-    let is_formula =
-        |part: &str| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@', '\t', '\r']);
-    Vec::from_iter(text.split(';').map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" })))
-        .join(";")
+    let is_formula = |part: &str| {
+        part.trim_start_matches([' ', '"'])
+            .starts_with(['=', '+', '-', '@', '\t', '\r'])
+    };
+    Vec::from_iter(
+        text.split(';')
+            .map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" })),
+    )
+    .join(";")
 }
 
 #[cfg(test)]
@@ -19,9 +26,13 @@ mod tests {
 
     #[test]
     fn text_never_starts_a_formula() {
-        for (text, cell) in
-            [("=1+1", "'=1+1"), (" @a", "' @a"), ("-2", "'-2"), ("a;+b", "a;'+b"), ("a-b; c", "a-b; c")]
-        {
+        for (text, cell) in [
+            ("=1+1", "'=1+1"),
+            (" @a", "' @a"),
+            ("-2", "'-2"),
+            ("a;+b", "a;'+b"),
+            ("a-b; c", "a-b; c"),
+        ] {
             assert_eq!(inert(text), cell);
         }
     }

@@ -34,7 +34,8 @@ mod workbook;
 pub use amount::{DecimalMark, Per};
 pub use balances::{BalanceColumns, Balances, Comparison, Difference};
 pub use catalogue::{
-    Catalogue, CatalogueColumns, CatalogueTotals, MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, Updated, image_type,
+    Catalogue, CatalogueColumns, CatalogueTotals, MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, Updated,
+    image_type,
 };
 pub use connector::{Connector, ConnectorOptions, Source};
 pub use encoding::{Encoding, decode_text};

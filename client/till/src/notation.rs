@@ -20,17 +20,32 @@ impl Notation {
     /// Without `mark`, the amounts must reveal their decimal mark.
     pub(crate) fn new(mark: Option<DecimalMark>, hint: &'static str) -> Self {
         let fits = MARKS.map(|known| mark.is_none_or(|mark| mark == known));
-        Self { fits, ambiguous: None, currency: String::new(), hint }
+        Self {
+            fits,
+            ambiguous: None,
+            currency: String::new(),
+            hint,
+        }
     }
 
     /// Returns an amount's value under each of [`MARKS`].
     pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
-        let narrow = |c| if ('！'..='９').contains(&c) { char::from((c as u32 - 0xfee0) as u8) } else { c };
+        let narrow = |c| {
+            if ('！'..='９').contains(&c) {
+                char::from((c as u32 - 0xfee0) as u8)
+            } else {
+                c
+            }
+        };
         let folded = String::from_iter(text.chars().map(narrow));
         let written = Written::of(&folded);
         let values = MARKS.map(|mark| written.as_ref()?.value(mark));
         let Some(written) = written.filter(|_| values != [None; 2]) else {
-            return Err(invalid(line, format!("the amount {} is not a number", quoted(text)), self.hint));
+            return Err(invalid(
+                line,
+                format!("the amount {} is not a number", quoted(text)),
+                self.hint,
+            ));
         };
         let fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
         if fits == [false; 2] {
@@ -38,14 +53,26 @@ impl Notation {
                 "the amount {} has another decimal mark than earlier rows or --decimal",
                 quoted(text)
             );
-            return Err(invalid(line, why, "write all amounts with the same decimal mark"));
+            return Err(invalid(
+                line,
+                why,
+                "write all amounts with the same decimal mark",
+            ));
         }
         self.fits = fits;
         if self.currency.is_empty() {
             self.currency = written.currency;
         } else if !written.currency.is_empty() && written.currency != self.currency {
-            let why = format!("the amount {} is not in {}, as earlier rows are", quoted(text), self.currency);
-            return Err(invalid(line, why, "import each currency from its own file, at its own rate"));
+            let why = format!(
+                "the amount {} is not in {}, as earlier rows are",
+                quoted(text),
+                self.currency
+            );
+            return Err(invalid(
+                line,
+                why,
+                "import each currency from its own file, at its own rate",
+            ));
         }
         if values[0] != values[1] && self.ambiguous.is_none() {
             self.ambiguous = Some((line, quoted(text)));
@@ -57,9 +84,14 @@ impl Notation {
     pub(crate) fn mark(self) -> Result<usize, TillError> {
         match (self.fits, self.ambiguous) {
             ([true, true], Some((line, text))) => {
-                let why =
-                    format!("the amount {text} is ambiguous: its mark can separate decimals or thousands");
-                Err(invalid(line, why, "state the decimal mark with --decimal point or --decimal comma"))
+                let why = format!(
+                    "the amount {text} is ambiguous: its mark can separate decimals or thousands"
+                );
+                Err(invalid(
+                    line,
+                    why,
+                    "state the decimal mark with --decimal point or --decimal comma",
+                ))
             }
             ([is_point, _], _) => Ok(usize::from(!is_point)),
         }

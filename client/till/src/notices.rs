@@ -13,7 +13,8 @@ use aws_lc_rs::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use wmall_chain_api::{
-    ActivityEntry, ActivityFilter, ChainApiClient, Feed, PlaceView, Subject, normalise_id, show_amount,
+    ActivityEntry, ActivityFilter, ChainApiClient, Feed, PlaceView, Subject, normalise_id,
+    show_amount,
 };
 use wmall_chain_runtime::points::{self, Change, MemberId, Program};
 use wmall_chain_runtime::{bills, exchange, reserve};
@@ -60,9 +61,18 @@ impl Item for Notice {
 }
 
 /// Returns the notices of a receipt. Without `unsigned`, the merchant sees only its own part of a payment elsewhere.
-fn notices(program: &Program, unsigned: Option<&Unsigned>, receipt: &Receipt, time_ms: u64) -> Vec<Notice> {
+fn notices(
+    program: &Program,
+    unsigned: Option<&Unsigned>,
+    receipt: &Receipt,
+    time_ms: u64,
+) -> Vec<Notice> {
     let body = unsigned.map(|unsigned| &unsigned.body);
-    let reference = body.map(|body| wmall_chain_runtime::description(body, None).text("reference").into());
+    let reference = body.map(|body| {
+        wmall_chain_runtime::description(body, None)
+            .text("reference")
+            .into()
+    });
     let notice = |index: usize, kind, units, account: Option<AccountId>| Notice {
         id: format!("{}-{index}", receipt.id),
         kind,
@@ -74,17 +84,24 @@ fn notices(program: &Program, unsigned: Option<&Unsigned>, receipt: &Receipt, ti
         time_ms,
         proven: unsigned.is_some(),
     };
-    let kind = match (body.and_then(points::Act::of), body.and_then(bills::Act::of)) {
+    let kind = match (
+        body.and_then(points::Act::of),
+        body.and_then(bills::Act::of),
+    ) {
         (Some(points::Act::Record { merchant, entries }), _) if merchant == program.merchant => {
-            let redemption =
-                |(index, (entry, event)): (usize, (points::Entry, _))| match (entry.change, event) {
-                    (Change::Redeem { member, units }, points::Event::Recorded { .. }) => Some(Notice {
+            let redemption = |(index, (entry, event)): (usize, (points::Entry, _))| match (
+                entry.change,
+                event,
+            ) {
+                (Change::Redeem { member, units }, points::Event::Recorded { .. }) => {
+                    Some(Notice {
                         member_id: Some(member),
                         reference: entry.reference,
                         ..notice(index, Kind::Redeemed, units, None)
-                    }),
-                    _ => None,
-                };
+                    })
+                }
+                _ => None,
+            };
             return entries
                 .into_iter()
                 .zip(points::Event::of(receipt))
@@ -96,7 +113,9 @@ fn notices(program: &Program, unsigned: Option<&Unsigned>, receipt: &Receipt, ti
         (Some(_), _) => return Vec::new(),
         (_, Some(bills::Act::Pay { bill, .. })) if bill.in_points => Kind::Redeemed,
         _ if unsigned.is_some()
-            && !receipt.ledger_events().any(|event| matches!(event, LedgerEvent::Transfer { .. })) =>
+            && !receipt
+                .ledger_events()
+                .any(|event| matches!(event, LedgerEvent::Transfer { .. })) =>
         {
             Kind::Burnt
         }
@@ -105,15 +124,23 @@ fn notices(program: &Program, unsigned: Option<&Unsigned>, receipt: &Receipt, ti
     let is_trade = exchange::Event::of(receipt).next().is_some();
     let basket = reserve::basket_account();
     let moves = receipt.ledger_events().filter_map(|event| match event {
-        LedgerEvent::Transfer { asset, from, to, units } if asset == program.asset && to == basket => {
-            Some((Kind::Sold, units, from))
-        }
-        LedgerEvent::Transfer { asset, from, to, units } if asset == program.asset && from == basket => {
-            Some((Kind::Bought, units, to))
-        }
+        LedgerEvent::Transfer {
+            asset,
+            from,
+            to,
+            units,
+        } if asset == program.asset && to == basket => Some((Kind::Sold, units, from)),
+        LedgerEvent::Transfer {
+            asset,
+            from,
+            to,
+            units,
+        } if asset == program.asset && from == basket => Some((Kind::Bought, units, to)),
         // These points were reported when they entered the basket.
         LedgerEvent::Burn { from, .. } if from == basket => None,
-        LedgerEvent::Burn { asset, from, units } if asset == program.asset => Some((kind, units, from)),
+        LedgerEvent::Burn { asset, from, units } if asset == program.asset => {
+            Some((kind, units, from))
+        }
         LedgerEvent::Issue { asset, to, units } if asset == program.asset && is_trade => {
             Some((Kind::Bought, units, to))
         }
@@ -128,16 +155,35 @@ fn notices(program: &Program, unsigned: Option<&Unsigned>, receipt: &Receipt, ti
 /// Returns the notices of an entry. Whatever the merchant may see whole is taken from its proof.
 async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failure> {
     let receipt: Receipt = decode(&entry.receipt.0)?;
-    let reported = entry.transaction.as_ref().map(|bytes| decode::<Transaction>(&bytes.0)).transpose()?;
-    let mut all =
-        notices(&till.program, reported.as_ref().map(|found| &found.unsigned), &receipt, entry.time_ms);
+    let reported = entry
+        .transaction
+        .as_ref()
+        .map(|bytes| decode::<Transaction>(&bytes.0))
+        .transpose()?;
+    let mut all = notices(
+        &till.program,
+        reported.as_ref().map(|found| &found.unsigned),
+        &receipt,
+        entry.time_ms,
+    );
     if reported.is_some() && !all.is_empty() {
-        let (proof, transaction) = till.chain.receipt_in_block(receipt.id.into(), entry.height).await?;
-        let unsigned = transaction.ok_or("the validator has not returned the transaction")?.unsigned;
-        all = notices(&till.program, Some(&unsigned), &proof.receipt, proof.header.time.0);
+        let (proof, transaction) = till
+            .chain
+            .receipt_in_block(receipt.id.into(), entry.height)
+            .await?;
+        let unsigned = transaction
+            .ok_or("the validator has not returned the transaction")?
+            .unsigned;
+        all = notices(
+            &till.program,
+            Some(&unsigned),
+            &proof.receipt,
+            proof.header.time.0,
+        );
     }
     for notice in all.iter_mut().filter(|notice| notice.account.is_some()) {
-        let query = json!({ "link": { "merchant": till.program.merchant, "account": notice.account } });
+        let query =
+            json!({ "link": { "merchant": till.program.merchant, "account": notice.account } });
         notice.member_id = serde_json::from_value(till.chain.query("points", query).await?)?;
     }
     Ok(all)
@@ -163,22 +209,33 @@ impl Notifier {
     ) -> Result<Self, Failure> {
         let url: reqwest::Url = url.parse()?;
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local =
-            host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        let mut client =
-            reqwest::Client::builder().timeout(POST_TIMEOUT).redirect(reqwest::redirect::Policy::none());
+        let is_local = host == "localhost"
+            || host
+                .parse::<std::net::IpAddr>()
+                .is_ok_and(|ip| ip.is_loopback());
+        let mut client = reqwest::Client::builder()
+            .timeout(POST_TIMEOUT)
+            .redirect(reqwest::redirect::Policy::none());
         match url.scheme() {
             "http" if is_local => client = client.no_proxy().tls_certs_only([]),
             "https" => {}
             _ => {
                 return Err(
-                    "notices contain member numbers, so the URL needs https, or http on loopback".into()
+                    "notices contain member numbers, so the URL needs https, or http on loopback"
+                        .into(),
                 );
             }
         }
         let queue = Arc::new(Mutex::new(Queue::open(directory, &till.program.merchant)?));
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
-        let this = Self { directory: directory.into(), url, client: client.build()?, key, members, queue };
+        let this = Self {
+            directory: directory.into(),
+            url,
+            client: client.build()?,
+            key,
+            members,
+            queue,
+        };
         this.numbers(till).await?;
         if !directory.join(CURSOR).exists() {
             this.save(till.chain.block(None).await?.height + 1)?;
@@ -187,7 +244,12 @@ impl Notifier {
     }
 
     fn save(&self, height: u64) -> io::Result<()> {
-        write_durably(&self.directory, CURSOR, format!("{height}\n").as_bytes(), 0o600)
+        write_durably(
+            &self.directory,
+            CURSOR,
+            format!("{height}\n").as_bytes(),
+            0o600,
+        )
     }
 
     /// Queues the notices of the next final blocks. Waits a while if there are none.
@@ -204,26 +266,46 @@ impl Notifier {
         let rpc = till.chain.any_indexed(from_height).await?;
         let status = rpc.status().await?;
         let last = status.final_height.min(from_height.saturating_add(BLOCKS));
-        if let Some(first) = status.first_indexed.filter(|first| *first > from_height.max(1)) {
+        if let Some(first) = status
+            .first_indexed
+            .filter(|first| *first > from_height.max(1))
+        {
             return Err(format!("no validator indexes block {from_height}; raise `rpc.index_blocks`, or write {first} into {} to skip the gap", cursor.display()).into());
         }
         // A feed does not say how far the index has come, but a history does.
-        let end = PlaceView { height: last, index: u32::MAX };
+        let end = PlaceView {
+            height: last,
+            index: u32::MAX,
+        };
         if last >= from_height
-            && rpc.history(Subject::Account(till.program.merchant.into()), end, 1).await?.next > end
+            && rpc
+                .history(Subject::Account(till.program.merchant.into()), end, 1)
+                .await?
+                .next
+                > end
         {
-            let mut before = Some(PlaceView { height: last + 1, index: 0 });
+            let mut before = Some(PlaceView {
+                height: last + 1,
+                index: 0,
+            });
             let mut found = Vec::new();
             while before.is_some() {
-                let filter = ActivityFilter { before, from_height, ..ActivityFilter::default() };
-                let page = rpc.activity(Feed::Supply(till.program.asset.0), filter, 100).await?;
+                let filter = ActivityFilter {
+                    before,
+                    from_height,
+                    ..ActivityFilter::default()
+                };
+                let page = rpc
+                    .activity(Feed::Supply(till.program.asset.0), filter, 100)
+                    .await?;
                 for entry in &page.entries {
                     found.push(proven(till, entry).await?);
                 }
                 before = page.next.filter(|next| Some(*next) < before);
             }
             for notice in found.into_iter().rev().flatten() {
-                if queue::with(&self.queue, move |queue| queue.push(&notice)).await? == Pushed::Full {
+                if queue::with(&self.queue, move |queue| queue.push(&notice)).await? == Pushed::Full
+                {
                     return Err("the queue of notices is full".into());
                 }
             }
@@ -237,12 +319,17 @@ impl Notifier {
 
     /// Returns the listed member numbers by their ids.
     async fn numbers(&self, till: &Till) -> Result<BTreeMap<[u8; 16], String>, Failure> {
-        let Some(path) = self.members.clone() else { return Ok(BTreeMap::new()) };
+        let Some(path) = self.members.clone() else {
+            return Ok(BTreeMap::new());
+        };
         let secret = till.secret.clone();
         let read = move || {
-            let text =
-                wmall_runtime::text::read(&path).map_err(|why| format!("{}: {why}", path.display()))?;
-            Ok(text.lines().map(|number| (secret.member(number).0, normalise_id(number).into())).collect())
+            let text = wmall_runtime::text::read(&path)
+                .map_err(|why| format!("{}: {why}", path.display()))?;
+            Ok(text
+                .lines()
+                .map(|number| (secret.member(number).0, normalise_id(number).into()))
+                .collect())
         };
         tokio::task::spawn_blocking(read).await?
     }
@@ -259,21 +346,33 @@ impl Notifier {
             let mut body = json!(notice);
             body["member"] = json!(notice.member_id.and_then(|id| numbers.get(&id.0)));
             let body = body.to_string();
-            let tag = data_encoding::HEXLOWER.encode(hmac::sign(&self.key, body.as_bytes()).as_ref());
-            let request = self.client.post(self.url.clone()).header("content-type", "application/json");
-            let sent = request.header("x-wmall-signature", format!("sha256={tag}")).body(body).send().await;
+            let tag =
+                data_encoding::HEXLOWER.encode(hmac::sign(&self.key, body.as_bytes()).as_ref());
+            let request = self
+                .client
+                .post(self.url.clone())
+                .header("content-type", "application/json");
+            let sent = request
+                .header("x-wmall-signature", format!("sha256={tag}"))
+                .body(body)
+                .send()
+                .await;
             let cause = |error: reqwest::Error| {
                 let error = error.without_url();
                 let deepest =
-                    std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source())
-                        .last();
+                    std::iter::successors(Some(&error as &dyn std::error::Error), |error| {
+                        error.source()
+                    })
+                    .last();
                 deepest.map(ToString::to_string).unwrap_or_default()
             };
             match sent.map_err(cause)?.status().as_u16() {
                 200..=299 => queue::with(&self.queue, |queue| queue.remove(0)).await?,
                 422 => {
-                    queue::with(&self.queue, |queue| queue.reject(0, "the receiver responded with 422"))
-                        .await?
+                    queue::with(&self.queue, |queue| {
+                        queue.reject(0, "the receiver responded with 422")
+                    })
+                    .await?
                 }
                 status => return Err(format!("the receiver responded with {status}").into()),
             }

@@ -16,7 +16,9 @@ const BUILT_IN: [(&str, &str); 4] = [
     ("square", include_str!("../profiles/square.toml")),
 ];
 /// What a spreadsheet shows for a formula that has failed. `#N/A`, a lookup without a result, means no member.
-const BROKEN_CELLS: [&str; 7] = ["#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!"];
+const BROKEN_CELLS: [&str; 7] = [
+    "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!",
+];
 
 /// What several rows with one reference mean.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -127,15 +129,30 @@ impl FromStr for Profile {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut profile: Self = toml::from_str(text).map_err(|why| why.to_string())?;
-        let Statuses { paid, partly_refunded, refunded, refund, void, unpaid, .. } = &mut profile.statuses;
+        let Statuses {
+            paid,
+            partly_refunded,
+            refunded,
+            refund,
+            void,
+            unpaid,
+            ..
+        } = &mut profile.statuses;
         let mut seen = std::collections::BTreeSet::new();
-        for word in [paid, partly_refunded, refunded, refund, void, unpaid].into_iter().flatten() {
+        for word in [paid, partly_refunded, refunded, refund, void, unpaid]
+            .into_iter()
+            .flatten()
+        {
             *word = folded(word);
             if !seen.insert(word.clone()) {
                 return Err(format!("[statuses] lists {word:?} twice"));
             }
         }
-        if profile.webhook.as_ref().is_some_and(|fields| fields.decimals > 9) {
+        if profile
+            .webhook
+            .as_ref()
+            .is_some_and(|fields| fields.decimals > 9)
+        {
             return Err("`decimals` is at most 9".into());
         }
         Ok(profile)
@@ -143,7 +160,10 @@ impl FromStr for Profile {
 }
 
 impl Default for Profile {
-    #[expect(clippy::expect_used, reason = "the text is a constant, which the tests parse")]
+    #[expect(
+        clippy::expect_used,
+        reason = "the text is a constant, which the tests parse"
+    )]
     fn default() -> Self {
         BUILT_IN[0].1.parse().expect("the default profile is valid")
     }
@@ -152,27 +172,47 @@ impl Default for Profile {
 impl Profile {
     /// Returns the text of the profile `default`, `woocommerce`, `shopify` or `square`.
     pub fn built_in(name: &str) -> Option<&'static str> {
-        BUILT_IN.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, text)| text)
+        BUILT_IN
+            .into_iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .map(|(_, text)| text)
     }
 
     /// Returns the member number, or `None` for a guest.
     pub(crate) fn member<'a>(&self, text: &'a str) -> Result<Option<&'a str>, String> {
         if BROKEN_CELLS.contains(&text) {
-            return Err(format!("the member {} is a spreadsheet's error", quoted(text)));
+            return Err(format!(
+                "the member {} is a spreadsheet's error",
+                quoted(text)
+            ));
         }
         if text.contains("***") {
-            return Err(format!("the member {} is masked, so several customers may share it", quoted(text)));
+            return Err(format!(
+                "the member {} is masked, so several customers may share it",
+                quoted(text)
+            ));
         }
         let is_guest = |number: &str| {
-            number == "#N/A" || self.guests.iter().any(|guest| guest.eq_ignore_ascii_case(number))
+            number == "#N/A"
+                || self
+                    .guests
+                    .iter()
+                    .any(|guest| guest.eq_ignore_ascii_case(number))
         };
         Ok(member_number(text)?.filter(|number| !is_guest(number)))
     }
 
     /// Returns the meaning of a status, or `None` for an unlisted one that counts as paid.
     pub(crate) fn status(&self, text: &str) -> Result<Option<Status>, String> {
-        let Statuses { paid, partly_refunded, refunded, refund, void, unpaid, others_are_paid } =
-            &self.statuses;
+        let Statuses {
+            paid,
+            partly_refunded,
+            refunded,
+            refund,
+            void,
+            unpaid,
+            others_are_paid,
+        } = &self.statuses;
         let word = folded(text);
         let all = [
             (paid, Status::Paid),
@@ -183,7 +223,10 @@ impl Profile {
             (unpaid, Status::Unpaid),
         ];
         match all.into_iter().find(|(words, _)| words.contains(&word)) {
-            None if !others_are_paid => Err(format!("the profile's [statuses] do not list {}", quoted(text))),
+            None if !others_are_paid => Err(format!(
+                "the profile's [statuses] do not list {}",
+                quoted(text)
+            )),
             found => Ok(found.map(|(_, status)| status)),
         }
     }

@@ -45,8 +45,10 @@ pub(crate) async fn with<I: Item, T: Send + 'static>(
     work: impl FnOnce(&mut Queue<I>) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     let queue = queue.clone();
-    tokio::task::spawn_blocking(move || work(&mut queue.lock().unwrap_or_else(PoisonError::into_inner)))
-        .await?
+    tokio::task::spawn_blocking(move || {
+        work(&mut queue.lock().unwrap_or_else(PoisonError::into_inner))
+    })
+    .await?
 }
 
 /// The result of [`Queue::push`].
@@ -110,7 +112,9 @@ impl<I: Item> Queue<I> {
 
     /// Returns the number of rejected items whose files the operator has not deleted.
     pub(crate) fn rejected(&self) -> io::Result<usize> {
-        Ok(fs::read_dir(self.directory.join(REJECTED))?.take(MAX_QUEUED).count())
+        Ok(fs::read_dir(self.directory.join(REJECTED))?
+            .take(MAX_QUEUED)
+            .count())
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -127,7 +131,10 @@ impl<I: Item> Queue<I> {
 
     /// Stores an item durably. One that is already queued keeps its place.
     pub(crate) fn push(&mut self, item: &I) -> io::Result<Pushed> {
-        let name = format!("{}.json", &blake3::hash(item.key().as_bytes()).to_hex()[..32]);
+        let name = format!(
+            "{}.json",
+            &blake3::hash(item.key().as_bytes()).to_hex()[..32]
+        );
         let is_listed = match self.load(&name)? {
             Some(first) if first != *item => return Ok(Pushed::Conflict),
             _ => self.path(&name).exists() && self.names.contains(&name),
@@ -137,7 +144,12 @@ impl<I: Item> Queue<I> {
         }
         // The files' times give the order after a restart, and the file system's own are too coarse for that.
         if !is_listed || self.load(&name)?.is_none() {
-            write_durably(&self.directory.join(PENDING), &name, &serde_json::to_vec(item)?, 0o600)?;
+            write_durably(
+                &self.directory.join(PENDING),
+                &name,
+                &serde_json::to_vec(item)?,
+                0o600,
+            )?;
             fs::File::open(self.path(&name))?.set_modified(std::time::SystemTime::now())?;
         }
         self.names.extend((!is_listed).then_some(name));
@@ -160,7 +172,9 @@ impl<I: Item> Queue<I> {
 
     /// Deletes an item. If a crash undoes this, its receiver ignores the repetition.
     pub(crate) fn remove(&mut self, index: usize) -> io::Result<()> {
-        self.names.remove(index).map_or(Ok(()), |name| fs::remove_file(self.path(&name)))
+        self.names
+            .remove(index)
+            .map_or(Ok(()), |name| fs::remove_file(self.path(&name)))
     }
 
     /// Moves the item at this index out of the queue, for the operator to inspect.
@@ -168,7 +182,10 @@ impl<I: Item> Queue<I> {
         let name = &self.names[index];
         // Several rejected items can have one reference.
         let content = blake3::hash(&fs::read(self.path(name)).unwrap_or_default()).to_hex();
-        let kept = self.directory.join(REJECTED).join(format!("{}-{name}", &content[..16]));
+        let kept = self
+            .directory
+            .join(REJECTED)
+            .join(format!("{}-{name}", &content[..16]));
         tracing::error!(file = %kept.display(), reason, "a sale or a notice was rejected");
         match fs::rename(self.path(name), kept) {
             Err(error) if self.path(name).exists() => return Err(error),

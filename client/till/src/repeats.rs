@@ -12,7 +12,8 @@ use crate::error::TillError;
 const PARTS: usize = 64;
 
 pub(crate) fn temporary() -> io::Result<File> {
-    tempfile::tempfile().map_err(|error| io::Error::other(format!("cannot create a file in TMPDIR: {error}")))
+    tempfile::tempfile()
+        .map_err(|error| io::Error::other(format!("cannot create a file in TMPDIR: {error}")))
 }
 
 /// A list in a temporary file, which is deleted even if the process is killed.
@@ -49,7 +50,10 @@ pub(crate) struct Groups<V>(Vec<Spool<(u128, V)>>);
 
 impl<V: Encode + Decode<()> + Ord> Groups<V> {
     pub(crate) fn new() -> io::Result<Self> {
-        (0..PARTS).map(|_| Spool::new()).collect::<Result<_, _>>().map(Self)
+        (0..PARTS)
+            .map(|_| Spool::new())
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     pub(crate) fn push(&mut self, key: &str, value: V) -> io::Result<()> {
@@ -70,12 +74,19 @@ impl<V: Encode + Decode<()> + Ord> Groups<V> {
         for mut part in self.0 {
             let mut all = part.read()?.collect::<Result<Vec<_>, _>>()?;
             all.sort_unstable();
-            all.chunk_by(|one, other| one.0 == other.0).try_for_each(&mut visit)?;
+            all.chunk_by(|one, other| one.0 == other.0)
+                .try_for_each(&mut visit)?;
         }
         Ok(())
     }
 }
 
 pub(crate) fn hash(bytes: &[u8]) -> u128 {
-    u128::from_le_bytes(blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default())
+    u128::from_le_bytes(
+        blake3::hash(bytes)
+            .as_bytes()
+            .first_chunk()
+            .copied()
+            .unwrap_or_default(),
+    )
 }

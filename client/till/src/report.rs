@@ -47,14 +47,17 @@ impl FromStr for Day {
     fn from_str(text: &str) -> Result<Self, &'static str> {
         let start = humantime::parse_rfc3339(&format!("{}T00:00:00Z", text.trim())).ok();
         let since = start.and_then(|start| start.duration_since(std::time::UNIX_EPOCH).ok());
-        since.map(|since| Self::of(since.as_millis() as u64)).ok_or("write a day such as 2026-01-31")
+        since
+            .map(|since| Self::of(since.as_millis() as u64))
+            .ok_or("write a day such as 2026-01-31")
     }
 }
 
 impl std::fmt::Display for Day {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         // The library cannot write years after 9999.
-        let start = std::time::UNIX_EPOCH + std::time::Duration::from_secs(self.0.min(2_932_896) * 86_400);
+        let start =
+            std::time::UNIX_EPOCH + std::time::Duration::from_secs(self.0.min(2_932_896) * 86_400);
         write!(f, "{:.10}", humantime::format_rfc3339(start).to_string())
     }
 }
@@ -74,7 +77,11 @@ impl FromStr for Grouping {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        let all = [("day", Self::Day), ("product", Self::Product), ("both", Self::Both)];
+        let all = [
+            ("day", Self::Day),
+            ("product", Self::Product),
+            ("both", Self::Both),
+        ];
         all.into_iter()
             .find(|(name, _)| *name == text)
             .map(|(_, found)| found)
@@ -135,7 +142,9 @@ pub struct SalesReport {
 }
 
 fn add<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
-    sums.into_iter().zip(amounts).for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
+    sums.into_iter()
+        .zip(amounts)
+        .for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
 }
 
 /// By day, SKU, and the label of a row without a SKU.
@@ -149,21 +158,42 @@ fn parts<'a>(
     let charges = sale.charges();
     let paid = charges.shares(&sale.lines, |line| line.quantity);
     let refunded = charges.shares(&sale.lines, |line| line.returned);
-    let of_delivery = if sale.lines.iter().all(|line| line.kept() == 0) { charges.delivery_fee } else { 0 };
-    let ruled = refunded.iter().copied().chain([of_delivery]).fold(sale.order.refunded, u64::saturating_sub);
-    let lines = sale.lines.iter().zip(paid).zip(refunded).map(|((line, paid), refunded)| {
-        (
-            line.sku.as_str(),
-            "",
-            names.get(&line.product),
-            [line.quantity.into(), line.returned.into(), paid, refunded],
-        )
-    });
+    let of_delivery = if sale.lines.iter().all(|line| line.kept() == 0) {
+        charges.delivery_fee
+    } else {
+        0
+    };
+    let ruled = refunded
+        .iter()
+        .copied()
+        .chain([of_delivery])
+        .fold(sale.order.refunded, u64::saturating_sub);
+    let lines = sale
+        .lines
+        .iter()
+        .zip(paid)
+        .zip(refunded)
+        .map(|((line, paid), refunded)| {
+            (
+                line.sku.as_str(),
+                "",
+                names.get(&line.product),
+                [line.quantity.into(), line.returned.into(), paid, refunded],
+            )
+        });
     let others = [
-        ("", "Delivery fees", None, [0, 0, charges.delivery_fee, of_delivery]),
+        (
+            "",
+            "Delivery fees",
+            None,
+            [0, 0, charges.delivery_fee, of_delivery],
+        ),
         ("", "Refunds by arbiters", None, [0, 0, 0, ruled]),
     ];
-    lines.chain(others).filter(|(.., amounts)| *amounts != [0; 4]).collect()
+    lines
+        .chain(others)
+        .filter(|(.., amounts)| *amounts != [0; 4])
+        .collect()
 }
 
 impl SalesReport {
@@ -178,37 +208,73 @@ impl SalesReport {
         days: RangeInclusive<Day>,
         by: Grouping,
     ) -> Result<Self, ChainError> {
-        let products = if by == Grouping::Day { Vec::new() } else { chain.catalogue(merchant).await? };
+        let products = if by == Grouping::Day {
+            Vec::new()
+        } else {
+            chain.catalogue(merchant).await?
+        };
         let names = BTreeMap::from_iter(
-            products.into_iter().map(|offer| (offer.product.id, offer.product.details.name)),
+            products
+                .into_iter()
+                .map(|offer| (offer.product.id, offer.product.details.name)),
         );
         let mut report = Self::default();
         let mut rows = Rows::new();
         let mut fits = true;
         let range_ms = days.start().start_ms()..days.end().start_ms() + DAY_MS;
         let visit = |closed_ms, sale: OrderDetails| {
-            let day = if by == Grouping::Product { String::new() } else { Day::of(closed_ms).to_string() };
+            let day = if by == Grouping::Product {
+                String::new()
+            } else {
+                Day::of(closed_ms).to_string()
+            };
             let order = &sale.order;
-            let [fee, commission, proceeds] =
-                order.payout.map_or([0; 3], |paid| [paid.fee, paid.commission, paid.proceeds]);
-            let Self { orders, sales, refunds, fee: fees, commissions, proceeds: paid, .. } = &mut report;
+            let [fee, commission, proceeds] = order
+                .payout
+                .map_or([0; 3], |paid| [paid.fee, paid.commission, paid.proceeds]);
+            let Self {
+                orders,
+                sales,
+                refunds,
+                fee: fees,
+                commissions,
+                proceeds: paid,
+                ..
+            } = &mut report;
             add(
                 [orders, sales, refunds, fees, commissions, paid],
                 [1, order.total, order.refunded, fee, commission, proceeds],
             );
             for (sku, label, name, amounts) in parts(&sale, &names) {
-                let (sku, label) = if by == Grouping::Day { ("", "") } else { (sku, label) };
+                let (sku, label) = if by == Grouping::Day {
+                    ("", "")
+                } else {
+                    (sku, label)
+                };
                 let row = rows.entry((day.clone(), sku.into(), label)).or_default();
                 row.name = name.map_or(label, String::as_str).into();
-                add([&mut row.quantity, &mut row.returned, &mut row.sales, &mut row.refunds], amounts);
+                add(
+                    [
+                        &mut row.quantity,
+                        &mut row.returned,
+                        &mut row.sales,
+                        &mut row.refunds,
+                    ],
+                    amounts,
+                );
             }
             fits = report.orders <= MAX_ORDERS && rows.len() <= MAX_ROWS;
             fits
         };
         chain.each_sale(merchant, range_ms, 0, visit).await?;
-        report.rows = rows.into_iter().map(|((day, sku, _), row)| SalesRow { day, sku, ..row }).collect();
+        report.rows = rows
+            .into_iter()
+            .map(|((day, sku, _), row)| SalesRow { day, sku, ..row })
+            .collect();
         fits.then_some(report).ok_or_else(|| {
-            ChainError::Refused("a report has at most a million orders and rows; choose fewer days".into())
+            ChainError::Refused(
+                "a report has at most a million orders and rows; choose fewer days".into(),
+            )
         })
     }
 
@@ -219,9 +285,21 @@ impl SalesReport {
     /// Only if memory is exhausted.
     pub fn csv(&self) -> std::io::Result<Vec<u8>> {
         let mut out = spreadsheet();
-        out.write_record(["day", "sku", "name", "quantity", "returned", "sales", "refunds"])?;
-        for SalesRow { day, sku, name, quantity, returned, sales, refunds } in &self.rows {
-            let [sales, refunds] = [sales, refunds].map(|units| show_amount(*units, POINT_DECIMALS));
+        out.write_record([
+            "day", "sku", "name", "quantity", "returned", "sales", "refunds",
+        ])?;
+        for SalesRow {
+            day,
+            sku,
+            name,
+            quantity,
+            returned,
+            sales,
+            refunds,
+        } in &self.rows
+        {
+            let [sales, refunds] =
+                [sales, refunds].map(|units| show_amount(*units, POINT_DECIMALS));
             out.write_record([
                 day.clone(),
                 inert(sku),

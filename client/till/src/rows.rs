@@ -16,7 +16,15 @@ const HEAD_BYTES: u64 = 64 << 10;
 const MAX_ROW_BYTES: u64 = 1 << 20;
 /// A row that is appended to the input. It goes missing if a quote is still open.
 const END: &[u8] = b"\n\x01end\x01\n";
-const ROLES: [&str; 7] = ["reference", "member", "amount", "status", "type", "refunded", "sale"];
+const ROLES: [&str; 7] = [
+    "reference",
+    "member",
+    "amount",
+    "status",
+    "type",
+    "refunded",
+    "sale",
+];
 /// The name of a column that is not read. No header has it, since spaces are folded into underscores.
 pub(crate) const UNUSED: &str = " ";
 const ENCODING_HINT: &str =
@@ -42,11 +50,18 @@ pub(crate) fn renamed<const N: usize>(roles: [&str; N], text: &str) -> Result<[S
     let mut names = roles.map(String::from);
     for pair in text.split(',') {
         let found = pair.split_once('=').and_then(|(role, name)| {
-            Some((roles.iter().position(|known| *known == folded(role))?, folded(name)))
-                .filter(|(_, name)| !name.is_empty())
+            Some((
+                roles.iter().position(|known| *known == folded(role))?,
+                folded(name),
+            ))
+            .filter(|(_, name)| !name.is_empty())
         });
-        let (role, name) =
-            found.ok_or_else(|| format!("write ROLE=HEADER, where ROLE is one of {}", roles.join(", ")))?;
+        let (role, name) = found.ok_or_else(|| {
+            format!(
+                "write ROLE=HEADER, where ROLE is one of {}",
+                roles.join(", ")
+            )
+        })?;
         names[role] = name;
     }
     Ok(names)
@@ -65,9 +80,15 @@ impl FromStr for Columns {
         if first == second || first == third || second == third {
             return Err("each role needs its own column".into());
         }
-        let given = Vec::from_iter(text.split(',').filter_map(|pair| Some(folded(pair.split_once('=')?.0))));
+        let given = Vec::from_iter(
+            text.split(',')
+                .filter_map(|pair| Some(folded(pair.split_once('=')?.0))),
+        );
         Ok(Self(std::array::from_fn(|role| {
-            given.iter().any(|given| given == ROLES[role]).then(|| names[role].clone())
+            given
+                .iter()
+                .any(|given| given == ROLES[role])
+                .then(|| names[role].clone())
         })))
     }
 }
@@ -89,19 +110,27 @@ pub(crate) fn is_total(text: &str) -> bool {
 }
 
 fn position(header: &[String], names: &str) -> Option<usize> {
-    [names].into_iter().chain(names.split('|')).find_map(|name| header.iter().position(|found| found == name))
+    [names]
+        .into_iter()
+        .chain(names.split('|'))
+        .find_map(|name| header.iter().position(|found| found == name))
 }
 
 /// Makes header names comparable, whatever their case and the characters between their words.
 pub(crate) fn folded(name: &str) -> String {
     let name = name.split(FLAW).next().unwrap_or_default();
-    let words =
-        name.split(|c: char| c.is_whitespace() || c == '_' || c == '-').filter(|word| !word.is_empty());
+    let words = name
+        .split(|c: char| c.is_whitespace() || c == '_' || c == '-')
+        .filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("_").to_lowercase()
 }
 
 fn reader<R: Read>(separator: u8, input: R) -> Reader<R> {
-    ReaderBuilder::new().has_headers(false).flexible(true).delimiter(separator).from_reader(input)
+    ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .delimiter(separator)
+        .from_reader(input)
 }
 
 /// Returns a record's fields, without the empty ones at its end.
@@ -117,18 +146,36 @@ fn find_header<const N: usize>(
     layout: &Layout<N>,
 ) -> Result<(u8, usize, Vec<String>), TillError> {
     let candidates = SEPARATORS.into_iter().flat_map(|separator| {
-        let rows =
-            reader(separator, head).into_byte_records().map_while(Result::ok).take(HEAD_ROWS).enumerate();
+        let rows = reader(separator, head)
+            .into_byte_records()
+            .map_while(Result::ok)
+            .take(HEAD_ROWS)
+            .enumerate();
         rows.map(move |(above, record)| {
-            (separator, above, Vec::from_iter(fields(&record).iter().map(|name| folded(name))))
+            (
+                separator,
+                above,
+                Vec::from_iter(fields(&record).iter().map(|name| folded(name))),
+            )
         })
     });
     let absent = |header: &[String], count| {
-        Vec::from_iter(layout.names.iter().take(count).filter(|name| position(header, name).is_none()))
+        Vec::from_iter(
+            layout
+                .names
+                .iter()
+                .take(count)
+                .filter(|name| position(header, name).is_none()),
+        )
     };
     let missing = |header: &[String]| absent(header, layout.required);
     let best = candidates.min_by_key(|(_, above, header)| {
-        (missing(header).len(), absent(header, N).len(), header.len() < 3, *above)
+        (
+            missing(header).len(),
+            absent(header, N).len(),
+            header.len() < 3,
+            *above,
+        )
     });
     let (separator, above, header) =
         best.ok_or_else(|| invalid(1, "the file is empty", "export it again"))?;
@@ -138,7 +185,11 @@ fn find_header<const N: usize>(
     let found = Vec::from_iter(header.iter().take(20).map(|name| quoted(name))).join(", ");
     let why = format!(
         "no header has the columns {:?}; the closest row has {found}",
-        Vec::from_iter(missing(&header).iter().filter_map(|names| names.split('|').next()))
+        Vec::from_iter(
+            missing(&header)
+                .iter()
+                .filter_map(|names| names.split('|').next())
+        )
     );
     Err(invalid(1, why, layout.hint))
 }
@@ -181,8 +232,12 @@ impl<const N: usize> Rows<N> {
         let at = layout.names.each_ref().map(|name| position(&header, name));
         // A wrong encoding would have garbled such a name.
         let is_confirmed = at.iter().flatten().any(|at| !header[*at].is_ascii());
-        let min_width =
-            layout.essential.iter().filter_map(|column| at[*column]).max().map_or(0, |last| last + 1);
+        let min_width = layout
+            .essential
+            .iter()
+            .filter_map(|column| at[*column])
+            .max()
+            .map_or(0, |last| last + 1);
         let mut rows = Self {
             reader: reader(separator, whole.take(0)),
             record: ByteRecord::new(),
@@ -194,7 +249,9 @@ impl<const N: usize> Rows<N> {
             widths: (0, None),
             separator,
             encoding: detected.as_ref().map(|found| found.encoding.name()),
-            doubt: detected.filter(|found| found.is_mixed || !is_confirmed).and_then(|found| found.doubt),
+            doubt: detected
+                .filter(|found| found.is_mixed || !is_confirmed)
+                .and_then(|found| found.doubt),
             has_ended: false,
         };
         for _ in 0..=above {
@@ -207,7 +264,11 @@ impl<const N: usize> Rows<N> {
             .map(|at| &rows.header[*at])
             .find(|name| rows.header.iter().filter(|found| found == name).count() > 1)
         {
-            return Err(invalid(rows.line, format!("two columns are named {name:?}"), "rename one of them"));
+            return Err(invalid(
+                rows.line,
+                format!("two columns are named {name:?}"),
+                "rename one of them",
+            ));
         }
         Ok(rows)
     }
@@ -215,11 +276,19 @@ impl<const N: usize> Rows<N> {
     /// Reads the next record. Returns false at the end of the input.
     fn advance(&mut self) -> Result<bool, TillError> {
         self.reader.get_mut().set_limit(MAX_ROW_BYTES);
-        self.reader.read_byte_record(&mut self.record).map_err(std::io::Error::from)?;
+        self.reader
+            .read_byte_record(&mut self.record)
+            .map_err(std::io::Error::from)?;
         let (bytes, is_cut_off) = (self.record.as_slice(), self.reader.get_ref().limit() == 0);
-        let (inner, is_open) =
-            (bytes.iter().filter(|byte| **byte == b'\n').count() as u64, bytes.ends_with(END));
-        self.line = self.reader.position().line().saturating_sub(inner + u64::from(!is_open && !is_cut_off));
+        let (inner, is_open) = (
+            bytes.iter().filter(|byte| **byte == b'\n').count() as u64,
+            bytes.ends_with(END),
+        );
+        self.line = self
+            .reader
+            .position()
+            .line()
+            .saturating_sub(inner + u64::from(!is_open && !is_cut_off));
         if is_open || is_cut_off {
             self.has_ended = true;
             return Err(invalid(
@@ -233,7 +302,11 @@ impl<const N: usize> Rows<N> {
 
     /// Returns a hash of the last row's ignored columns, and whether one of them labels it as a row of totals.
     pub(crate) fn rest(&self) -> (u64, bool) {
-        let ignored = self.record.iter().enumerate().filter(|(at, _)| !self.at.contains(&Some(*at)));
+        let ignored = self
+            .record
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| !self.at.contains(&Some(*at)));
         let ignored = Vec::from_iter(ignored.map(|(_, bytes)| text::field(bytes)));
         (
             crate::repeats::hash(ignored.join("\t").trim_end().as_bytes()) as u64,
@@ -248,8 +321,14 @@ impl<const N: usize> Rows<N> {
 
     /// Returns the header's names that the layout does not have.
     pub(crate) fn ignored(&self) -> Vec<String> {
-        let is_ignored = |(at, name): &(usize, &String)| !name.is_empty() && !self.at.contains(&Some(*at));
-        self.header.iter().enumerate().filter(is_ignored).map(|(_, name)| name.clone()).collect()
+        let is_ignored =
+            |(at, name): &(usize, &String)| !name.is_empty() && !self.at.contains(&Some(*at));
+        self.header
+            .iter()
+            .enumerate()
+            .filter(is_ignored)
+            .map(|(_, name)| name.clone())
+            .collect()
     }
 
     /// Returns the line of the next row of data, and its fields. Those of absent columns are empty. Reading can continue
@@ -258,24 +337,29 @@ impl<const N: usize> Rows<N> {
         while !self.has_ended && self.advance()? {
             let (fields, line) = (fields(&self.record), self.line);
             let is_comment = self.record.len() == 1
-                && fields.first().is_some_and(|first| first.starts_with('#') || first.starts_with("```"));
-            let is_header = self
-                .at
-                .iter()
-                .flatten()
-                .all(|at| fields.get(*at).is_some_and(|name| folded(name) == self.header[*at]));
+                && fields
+                    .first()
+                    .is_some_and(|first| first.starts_with('#') || first.starts_with("```"));
+            let is_header = self.at.iter().flatten().all(|at| {
+                fields
+                    .get(*at)
+                    .is_some_and(|name| folded(name) == self.header[*at])
+            });
             if fields.is_empty() || is_comment || is_header {
                 continue;
             }
-            let values = self.at.map(|at| at.and_then(|at| fields.get(at)).cloned().unwrap_or_default());
+            let values = self.at.map(|at| {
+                at.and_then(|at| fields.get(at))
+                    .cloned()
+                    .unwrap_or_default()
+            });
             if self.encoding.is_none() {
-                let mut flaws = self
-                    .at
-                    .iter()
-                    .flatten()
-                    .filter_map(|at| Some((&self.header[*at], fields.get(*at)?.rsplit_once(FLAW)?.1)));
-                if let Some((column, flaw)) =
-                    flaws.next().filter(|_| !fields.iter().any(|field| is_total(field)))
+                let mut flaws = self.at.iter().flatten().filter_map(|at| {
+                    Some((&self.header[*at], fields.get(*at)?.rsplit_once(FLAW)?.1))
+                });
+                if let Some((column, flaw)) = flaws
+                    .next()
+                    .filter(|_| !fields.iter().any(|field| is_total(field)))
                 {
                     return Err(invalid(
                         line,
@@ -285,7 +369,10 @@ impl<const N: usize> Rows<N> {
                 }
                 return Ok(Some((line, values)));
             }
-            if let Some(doubt) = self.doubt.take_if(|_| values.iter().any(|value| !value.is_ascii())) {
+            if let Some(doubt) = self
+                .doubt
+                .take_if(|_| values.iter().any(|value| !value.is_ascii()))
+            {
                 self.has_ended = true;
                 return Err(invalid(
                     line,
@@ -294,25 +381,47 @@ impl<const N: usize> Rows<N> {
                 ));
             }
             if let Some(value) = values.iter().find(|value| value.contains('\u{fffd}')) {
-                let why = format!("{} is not valid {}", quoted(value), self.encoding.unwrap_or_default());
+                let why = format!(
+                    "{} is not valid {}",
+                    quoted(value),
+                    self.encoding.unwrap_or_default()
+                );
                 return Err(invalid(line, why, ENCODING_HINT));
             }
             // A stray quote joins rows into one field, up to the next quote.
-            let is_row =
-                |part: &str| part.matches(char::from(self.separator)).count() + 1 >= self.header.len();
-            let mut checked = fields.iter().enumerate().filter(|(at, _)| Some(*at) != self.prose);
+            let is_row = |part: &str| {
+                part.matches(char::from(self.separator)).count() + 1 >= self.header.len()
+            };
+            let mut checked = fields
+                .iter()
+                .enumerate()
+                .filter(|(at, _)| Some(*at) != self.prose);
             if checked.any(|(_, field)| field.lines().skip(1).any(is_row)) {
-                return Err(invalid(line, "a quoted field seems to contain the next rows", QUOTE_HINT));
+                return Err(invalid(
+                    line,
+                    "a quoted field seems to contain the next rows",
+                    QUOTE_HINT,
+                ));
             }
             // Some tills end every row with a separator. In only some rows, it means that a field was split.
-            let (width, first) = (self.record.len(), *self.widths.1.get_or_insert(self.record.len()));
+            let (width, first) = (
+                self.record.len(),
+                *self.widths.1.get_or_insert(self.record.len()),
+            );
             let is_uneven = width != first && width.max(first) > self.widths.0;
             if is_uneven && width < first {
                 let why = format!("the row has {width} fields, but the first row has {first}");
-                return Err(invalid(line, why, "quote fields that contain the separator"));
+                return Err(invalid(
+                    line,
+                    why,
+                    "quote fields that contain the separator",
+                ));
             }
             if is_uneven || fields.len() > self.header.len() || width < self.min_width {
-                let why = format!("the row has {width} fields, but the header has {}", self.header.len());
+                let why = format!(
+                    "the row has {width} fields, but the header has {}",
+                    self.header.len()
+                );
                 return Err(invalid(
                     line,
                     why,

@@ -20,7 +20,10 @@ pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
         .split_once("E+")
         .is_some_and(|(before, power)| is_digits(power) && before.split(['.', ',']).all(is_digits));
     if is_rounded {
-        return Err(format!("the {what} {} is a number that a spreadsheet has rounded", quoted(text)));
+        return Err(format!(
+            "the {what} {} is a number that a spreadsheet has rounded",
+            quoted(text)
+        ));
     }
     if text.len() > MAX_REFERENCE || text.contains(char::is_control) {
         return Err(format!(
@@ -37,12 +40,19 @@ pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
 ///
 /// Returns the reason if the text cannot be a member number.
 pub fn member_number(text: &str) -> Result<Option<&str>, String> {
-    id("member", text)
-        .map(|id| Some(id).filter(|id| !MISSING.iter().any(|missing| id.eq_ignore_ascii_case(missing))))
+    id("member", text).map(|id| {
+        Some(id).filter(|id| {
+            !MISSING
+                .iter()
+                .any(|missing| id.eq_ignore_ascii_case(missing))
+        })
+    })
 }
 
 pub(crate) fn reference(text: &str) -> Result<&str, String> {
-    Some(id("reference", text)?).filter(|id| !id.is_empty()).ok_or_else(|| "the reference is empty".into())
+    Some(id("reference", text)?)
+        .filter(|id| !id.is_empty())
+        .ok_or_else(|| "the reference is empty".into())
 }
 
 /// The meaning of a status. Of two statuses of one row, the later variant applies.
@@ -83,7 +93,14 @@ pub(crate) struct Sale<M> {
 impl<M> Sale<M> {
     /// Returns the reference of the award that this concerns.
     pub(crate) fn subject(&self) -> &str {
-        if let Some(Refund::Of { sale: Some(sale), .. }) = &self.refund { sale } else { &self.reference }
+        if let Some(Refund::Of {
+            sale: Some(sale), ..
+        }) = &self.refund
+        {
+            sale
+        } else {
+            &self.reference
+        }
     }
 
     pub(crate) fn has_effect(&self) -> bool {
@@ -106,7 +123,9 @@ pub(crate) struct Statement {
 
 impl Statement {
     fn names_another(&self) -> bool {
-        self.sale.as_ref().is_some_and(|sale| *sale != self.reference)
+        self.sale
+            .as_ref()
+            .is_some_and(|sale| *sale != self.reference)
     }
 
     pub(crate) fn is_refund(&self) -> bool {
@@ -121,7 +140,13 @@ impl Statement {
     pub(crate) fn into_sale(self, per: Per) -> Result<Sale<String>, String> {
         let points = per.points(self.amount)?;
         let (points, refund) = match self.status {
-            _ if self.is_refund() => (-points.abs(), Some(Refund::Of { sale: self.sale, ordinal: 1 })),
+            _ if self.is_refund() => (
+                -points.abs(),
+                Some(Refund::Of {
+                    sale: self.sale,
+                    ordinal: 1,
+                }),
+            ),
             Status::Unpaid => (0, None),
             Status::Void => (0, Some(Refund::Leaves(0))),
             // The award is recorded too, so that a delayed webhook about the payment finds its reference used.
@@ -131,13 +156,22 @@ impl Statement {
                 (points, Some(Refund::Leaves(kept.unsigned_abs())))
             }
             Status::PartlyRefunded => {
-                return Err("the sale is partly refunded, but no field has the refunded amount".into());
+                return Err(
+                    "the sale is partly refunded, but no field has the refunded amount".into(),
+                );
             }
             _ if self.names_another() && self.amount > 0 => {
-                return Err("it names an earlier sale as a refund does, but its amount is positive".into());
+                return Err(
+                    "it names an earlier sale as a refund does, but its amount is positive".into(),
+                );
             }
             _ => (points, None),
         };
-        Ok(Sale { reference: self.reference, member: self.member, points, refund })
+        Ok(Sale {
+            reference: self.reference,
+            member: self.member,
+            points,
+            refund,
+        })
     }
 }

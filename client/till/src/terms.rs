@@ -23,16 +23,33 @@ impl Moment {
         let (clock, offset) = rest.split_at(rest.find(['+', '-']).unwrap_or(rest.len()));
         let clock = clock.trim_start_matches('T').trim();
         let at_ms = |day: &str, clock: &str| {
-            let time = humantime::parse_rfc3339(&format!("{day}T{clock}{}Z", "00:00:00".get(clock.len()..)?))
-                .ok()?;
+            let time = humantime::parse_rfc3339(&format!(
+                "{day}T{clock}{}Z",
+                "00:00:00".get(clock.len()..)?
+            ))
+            .ok()?;
             let is_whole = [0, 2, 5, 8].contains(&clock.len());
-            Some(time.duration_since(std::time::UNIX_EPOCH).ok().filter(|_| is_whole)?.as_millis() as i64)
+            Some(
+                time.duration_since(std::time::UNIX_EPOCH)
+                    .ok()
+                    .filter(|_| is_whole)?
+                    .as_millis() as i64,
+            )
         };
         let ahead_ms = at_ms("1970-01-01", offset.get(1..).unwrap_or_default())?;
-        let start_ms =
-            u64::try_from(at_ms(day, clock)? + if offset.starts_with('-') { ahead_ms } else { -ahead_ms })
-                .ok()?;
-        Some(Self { start_ms, end_ms: start_ms + if clock.is_empty() { DAY_MS } else { 0 } })
+        let start_ms = u64::try_from(
+            at_ms(day, clock)?
+                + if offset.starts_with('-') {
+                    ahead_ms
+                } else {
+                    -ahead_ms
+                },
+        )
+        .ok()?;
+        Some(Self {
+            start_ms,
+            end_ms: start_ms + if clock.is_empty() { DAY_MS } else { 0 },
+        })
     }
 }
 
@@ -40,8 +57,9 @@ impl FromStr for Moment {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        Self::parse(text)
-            .ok_or("write a day or a time, such as 2026-11-11, 2026-11-11+08:00 or 2026-11-11T20:00+08:00")
+        Self::parse(text).ok_or(
+            "write a day or a time, such as 2026-11-11, 2026-11-11+08:00 or 2026-11-11T20:00+08:00",
+        )
     }
 }
 
@@ -57,7 +75,11 @@ pub fn parse_discount(text: &str) -> Result<Discount, String> {
         return share.ok_or("write the tenths that the buyer pays, such as 8.5折".into());
     }
     match text.trim().strip_suffix(['%', '％']) {
-        Some(percent) => Ok(Discount::Share(parse_amount(percent.trim(), 2)?.try_into().unwrap_or(u16::MAX))),
+        Some(percent) => Ok(Discount::Share(
+            parse_amount(percent.trim(), 2)?
+                .try_into()
+                .unwrap_or(u16::MAX),
+        )),
         None => parse_amount(text.trim(), POINT_DECIMALS).map(Discount::Amount),
     }
 }
@@ -76,10 +98,29 @@ mod tests {
 
     #[test]
     fn a_day_lasts_until_its_end_in_its_own_zone() {
-        let hours =
-            |text: &str| Moment::parse(text).map(|at| [at.start_ms, at.end_ms].map(|ms| ms / 3_600_000));
-        let texts = ["1970-01-02", " 1970-01-02 +08:00", "1970-01-02T20:00-01", "1970-01-02 20:00:00Z"];
-        assert_eq!(texts.map(hours), [[24, 48], [16, 40], [45, 45], [44, 44]].map(Some));
-        assert_eq!(["", "1970-02-30", "1970-01-02 1", "1970-01-02+1", "一九七〇年"].map(hours), [None; 5]);
+        let hours = |text: &str| {
+            Moment::parse(text).map(|at| [at.start_ms, at.end_ms].map(|ms| ms / 3_600_000))
+        };
+        let texts = [
+            "1970-01-02",
+            " 1970-01-02 +08:00",
+            "1970-01-02T20:00-01",
+            "1970-01-02 20:00:00Z",
+        ];
+        assert_eq!(
+            texts.map(hours),
+            [[24, 48], [16, 40], [45, 45], [44, 44]].map(Some)
+        );
+        assert_eq!(
+            [
+                "",
+                "1970-02-30",
+                "1970-01-02 1",
+                "1970-01-02+1",
+                "一九七〇年"
+            ]
+            .map(hours),
+            [None; 5]
+        );
     }
 }

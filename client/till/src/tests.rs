@@ -6,7 +6,8 @@ use wmall_ledger::AccountId;
 use crate::queue::{Pushed, Queue, Queued};
 use crate::*;
 
-const CLEAN: &str = "reference,member,amount\nR1,1001,1234.50\nR2,,3.00\nR3,1001,-5.99\nR4,Zoë,0.99\n";
+const CLEAN: &str =
+    "reference,member,amount\nR1,1001,1234.50\nR2,,3.00\nR3,1001,-5.99\nR4,Zoë,0.99\n";
 const TOTALS: Totals = Totals {
     rows: 4,
     without_member: 1,
@@ -21,41 +22,70 @@ const TOTALS: Totals = Totals {
 
 fn read(bytes: &[u8], mark: Option<DecimalMark>) -> Result<Totals, String> {
     let export = Export::read(bytes, &Columns::default(), mark, "1.00".parse().unwrap());
-    export.map(|export| export.totals).map_err(|error| error.to_string())
+    export
+        .map(|export| export.totals)
+        .map_err(|error| error.to_string())
 }
 
 #[test]
 fn ordinary_variations_give_the_same_totals() {
-    let utf16 = |text: String, bytes: fn(u16) -> [u8; 2]| Vec::from_iter(text.encode_utf16().flat_map(bytes));
+    let utf16 = |text: String, bytes: fn(u16) -> [u8; 2]| {
+        Vec::from_iter(text.encode_utf16().flat_map(bytes))
+    };
     let german = "sep=;\r\nUmsätze, März\r\n\r\n Amount ;MEMBER;Reference;Note;\r\n1.234,50 €;1001,0;R1;\"a;\r\nb\";\r\n;;;;\r\n\
                   3;NULL;R2\r\n# page 2\r\nAmount;Member;Reference\r\n5,99-;'1001;R3\r\n0,99;Zoë;R4";
     let variations = [
         CLEAN.into(),
         format!("\u{feff}{CLEAN}").into_bytes(),
         CLEAN.replace('\n', "\r").into_bytes(),
-        CLEAN.replace("1234.50", "1.2345E+03").replace("0.99", "9.9e-1").into_bytes(),
+        CLEAN
+            .replace("1234.50", "1.2345E+03")
+            .replace("0.99", "9.9e-1")
+            .into_bytes(),
         CLEAN.replace(',', " | ").into_bytes(),
-        CLEAN.replace("1234.50", "\"$1,234.50\"").replace("-5.99", "($5.99)").into_bytes(),
+        CLEAN
+            .replace("1234.50", "\"$1,234.50\"")
+            .replace("-5.99", "($5.99)")
+            .into_bytes(),
         CLEAN
             .replace("1234.50", "1\u{a0}234.50 CHF")
             .replace('-', "\u{2212}")
             .replace(",1001,", ",=\"1001\",")
             .into_bytes(),
-        utf16(format!("\u{feff}{}", CLEAN.replace(',', "\t")), u16::to_le_bytes),
+        utf16(
+            format!("\u{feff}{}", CLEAN.replace(',', "\t")),
+            u16::to_le_bytes,
+        ),
         utf16(format!("\u{feff}{german}"), u16::to_be_bytes),
         utf16(CLEAN.into(), u16::to_le_bytes),
         encoding_rs::WINDOWS_1252.encode(german).0.into_owned(),
     ];
     for bytes in variations {
-        assert_eq!(read(&bytes, None), Ok(TOTALS), "{}", String::from_utf8_lossy(&bytes));
+        assert_eq!(
+            read(&bytes, None),
+            Ok(TOTALS),
+            "{}",
+            String::from_utf8_lossy(&bytes)
+        );
     }
     assert_eq!(
         read(format!("{CLEAN}R1,1001,1234.5\n").as_bytes(), None),
-        Ok(Totals { rows: 5, duplicates: 1, ..TOTALS })
+        Ok(Totals {
+            rows: 5,
+            duplicates: 1,
+            ..TOTALS
+        })
     );
     assert_eq!(
-        read(format!("{}\nTotal,3004,1232.50", CLEAN.trim_end()).as_bytes(), None),
-        Ok(Totals { rows: 5, without_member: 2, ..TOTALS })
+        read(
+            format!("{}\nTotal,3004,1232.50", CLEAN.trim_end()).as_bytes(),
+            None
+        ),
+        Ok(Totals {
+            rows: 5,
+            without_member: 2,
+            ..TOTALS
+        })
     );
 }
 
@@ -81,24 +111,41 @@ fn a_bad_row_is_reported_with_its_line() {
     ];
     for (row, cause) in cases {
         for end in ["\n", "\r\n", "\r"] {
-            let error = read(format!("{CLEAN}\n{row}\n").replace('\n', end).as_bytes(), None).unwrap_err();
-            assert!(error.starts_with("line 7: ") && error.contains(cause), "{cause}: {error}");
+            let error = read(
+                format!("{CLEAN}\n{row}\n").replace('\n', end).as_bytes(),
+                None,
+            )
+            .unwrap_err();
+            assert!(
+                error.starts_with("line 7: ") && error.contains(cause),
+                "{cause}: {error}"
+            );
         }
     }
     for (text, cause) in [
         ("", "empty"),
-        ("invoice,member,amount\n1,2,3", r#"["reference"]; the closest row has "invoice""#),
+        (
+            "invoice,member,amount\n1,2,3",
+            r#"["reference"]; the closest row has "invoice""#,
+        ),
         ("reference,member,amount,Amount\n", "two columns"),
-        ("reference,member,amount\n1,1,€5\n2,1,£5", "line 3: the amount \"£5\" is not in €"),
+        (
+            "reference,member,amount\n1,1,€5\n2,1,£5",
+            "line 3: the amount \"£5\" is not in €",
+        ),
     ] {
-        assert!(read(text.as_bytes(), None).unwrap_err().contains(cause), "{text}");
+        assert!(
+            read(text.as_bytes(), None).unwrap_err().contains(cause),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn a_mark_that_could_separate_thousands_needs_evidence() {
     let awarded = |rows: &str, mark| {
-        read(format!("reference;member;amount\n{rows}").as_bytes(), mark).map(|totals| totals.points_awarded)
+        read(format!("reference;member;amount\n{rows}").as_bytes(), mark)
+            .map(|totals| totals.points_awarded)
     };
     assert!(
         awarded("1;1;7\n2;1;1.234", None)
@@ -113,8 +160,16 @@ fn a_mark_that_could_separate_thousands_needs_evidence() {
         ["0.5", "0,5"].map(|evidence| awarded(&format!("1;1;1.234\n2;1;{evidence}"), None)),
         [Ok(1), Ok(1234)]
     );
-    assert!(read(b"reference,member,amount\n1,1,25.000", None).unwrap_err().contains("ambiguous"));
-    assert!(read(b"reference,member,amount\n1,1,\"1,234\"", None).unwrap_err().contains("ambiguous"));
+    assert!(
+        read(b"reference,member,amount\n1,1,25.000", None)
+            .unwrap_err()
+            .contains("ambiguous")
+    );
+    assert!(
+        read(b"reference,member,amount\n1,1,\"1,234\"", None)
+            .unwrap_err()
+            .contains("ambiguous")
+    );
 }
 
 #[test]
@@ -128,11 +183,19 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
         refund: None,
     };
     let mut queue = open(merchant).unwrap();
-    let pushed =
-        [sale("../a", 1), sale("b", -2), sale("b", -2), sale("b", 3)].map(|sale| queue.push(&sale).unwrap());
+    let pushed = [sale("../a", 1), sale("b", -2), sale("b", -2), sale("b", 3)]
+        .map(|sale| queue.push(&sale).unwrap());
     assert_eq!(
         (pushed, queue.len()),
-        ([Pushed::Stored, Pushed::Stored, Pushed::Stored, Pushed::Conflict], 2)
+        (
+            [
+                Pushed::Stored,
+                Pushed::Stored,
+                Pushed::Stored,
+                Pushed::Conflict
+            ],
+            2
+        )
     );
     assert!(open(merchant).is_err(), "the directory is locked");
     queue.remove(0).unwrap();
@@ -140,9 +203,15 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
     for name in ["damaged.json", "interrupted.json.new"] {
         std::fs::write(directory.path().join("pending").join(name), "{").unwrap();
     }
-    assert!(open(AccountId([3; 32])).is_err(), "it belongs to another merchant");
+    assert!(
+        open(AccountId([3; 32])).is_err(),
+        "it belongs to another merchant"
+    );
     let mut queue = open(merchant).unwrap();
-    assert_eq!((queue.read(0, 9).unwrap(), queue.rejected().unwrap()), (vec![sale("b", -2)], 1));
+    assert_eq!(
+        (queue.read(0, 9).unwrap(), queue.rejected().unwrap()),
+        (vec![sale("b", -2)], 1)
+    );
     queue.reject(0, "used").unwrap();
     queue.push(&sale("b", 3)).unwrap();
     queue.reject(0, "used").unwrap();

@@ -42,33 +42,59 @@ pub(crate) fn decoded(
             "save it as xlsx or CSV",
         ));
     }
-    if start.len() as u64 == START && !is_workbook && !start.iter().any(|byte| b"\r\n".contains(byte)) {
-        return Err(invalid(1, "the row has more than 1 MiB", "export the file as CSV"));
+    if start.len() as u64 == START
+        && !is_workbook
+        && !start.iter().any(|byte| b"\r\n".contains(byte))
+    {
+        return Err(invalid(
+            1,
+            "the row has more than 1 MiB",
+            "export the file as CSV",
+        ));
     }
     let mut file = crate::repeats::temporary()?;
     if io::copy(&mut start.chain(input).take(MAX_BYTES), &mut file)? == MAX_BYTES {
         return Err(invalid(1, "the file has more than 8 GiB", "split it"));
     }
     file.rewind()?;
-    let detected = match options.encoding.filter(|_| encoding_rs::Encoding::for_bom(&start).is_none()) {
+    let detected = match options
+        .encoding
+        .filter(|_| encoding_rs::Encoding::for_bom(&start).is_none())
+    {
         _ if is_workbook => {
             file = workbook::to_csv(file, options.sheet.as_deref())?;
             None
         }
-        Some(Encoding(encoding)) => Some(Detected { encoding, doubt: None, is_mixed: false }),
+        Some(Encoding(encoding)) => Some(Detected {
+            encoding,
+            doubt: None,
+            is_mixed: false,
+        }),
         None => Some(detect(&file)?),
     };
     file.rewind()?;
     let encoding = detected.as_ref().map_or(UTF_8, |found| found.encoding);
-    let encoding = Some(encoding).filter(|found| *found != WINDOWS_1252 || options.encoding.is_some());
-    let source = DecodeReaderBytesBuilder::new().encoding(encoding).strip_bom(true).build(file);
-    Ok((Box::new(LineFeeds { source, is_after_return: false }), detected))
+    let encoding =
+        Some(encoding).filter(|found| *found != WINDOWS_1252 || options.encoding.is_some());
+    let source = DecodeReaderBytesBuilder::new()
+        .encoding(encoding)
+        .strip_bom(true)
+        .build(file);
+    Ok((
+        Box::new(LineFeeds {
+            source,
+            is_after_return: false,
+        }),
+        detected,
+    ))
 }
 
 /// Decodes a field as UTF-8, or else as Windows-1252, and trims it.
 pub(crate) fn field(bytes: &[u8]) -> String {
-    let text = std::str::from_utf8(bytes)
-        .map_or_else(|_| WINDOWS_1252.decode_without_bom_handling(bytes).0, Into::into);
+    let text = std::str::from_utf8(bytes).map_or_else(
+        |_| WINDOWS_1252.decode_without_bom_handling(bytes).0,
+        Into::into,
+    );
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}' || c == '\u{1a}');
     // The CSV reader keeps the quotes of a field that has a space before them.
     text.strip_prefix('"')

@@ -18,8 +18,14 @@ pub(crate) const DAILY_LIMIT: u16 = 804;
 const UNKNOWN_SALE: u16 = 903;
 pub(crate) const ABOVE_SALE: u16 = 904;
 /// The result codes that one entry can cause. Any other concerns the key or the merchant.
-const OF_ONE_ENTRY: [u16; 6] =
-    [ENTRY_CONFLICT, UNKNOWN_SALE, ABOVE_SALE, DAILY_LIMIT, Code::OutOfBounds as u16, Code::Overflow as u16];
+const OF_ONE_ENTRY: [u16; 6] = [
+    ENTRY_CONFLICT,
+    UNKNOWN_SALE,
+    ABOVE_SALE,
+    DAILY_LIMIT,
+    Code::OutOfBounds as u16,
+    Code::Overflow as u16,
+];
 /// Attempts per batch while the chain is unreachable or slow.
 const ATTEMPTS: u32 = 3;
 pub(crate) const CONCURRENT_READS: usize = 4;
@@ -62,7 +68,12 @@ fn derived(reference: &str, suffix: &str) -> String {
 /// Whether `next` can join a batch. A refund must first see what the batch does to its sale.
 pub(crate) fn fits<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
     // A sale with a refund can take two entries.
-    let entries = batch.len() + batch.iter().chain([next]).filter(|sale| sale.refund.is_some()).count();
+    let entries = batch.len()
+        + batch
+            .iter()
+            .chain([next])
+            .filter(|sale| sale.refund.is_some())
+            .count();
     entries < MAX_ENTRIES
         && (next.refund.is_none() || batch.iter().all(|sale| sale.subject() != next.subject()))
 }
@@ -70,7 +81,9 @@ pub(crate) fn fits<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
 pub(crate) fn reason(reference: &str, code: u16) -> String {
     match code {
         ENTRY_CONFLICT => {
-            format!("the reference {reference:?} was recorded before with another member or other points")
+            format!(
+                "the reference {reference:?} was recorded before with another member or other points"
+            )
         }
         UNKNOWN_SALE => format!("the refund {reference:?} names a sale that has not been recorded"),
         _ => format!("{reference:?}: {}", explain(code)),
@@ -84,7 +97,9 @@ pub(crate) async fn patiently<T, F: Future<Output = Result<T, RecordError>>>(
     use ChainError::{NotProven, Refused, Timeout, Unreachable};
     for _ in 1..ATTEMPTS {
         match step().await {
-            Err(RecordError::Chain(NotProven(_) | Refused(_) | Timeout { .. } | Unreachable(_))) => {
+            Err(RecordError::Chain(
+                NotProven(_) | Refused(_) | Timeout { .. } | Unreachable(_),
+            )) => {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
             result => return result,
@@ -97,13 +112,29 @@ pub(crate) fn change(member: MemberId, units: u64, is_negative: bool) -> Change 
     if is_negative {
         Change::Deduct { member, units }
     } else {
-        Change::Award { customer: Customer::Member(member), units }
+        Change::Award {
+            customer: Customer::Member(member),
+            units,
+        }
     }
 }
 
 impl Till {
-    pub(crate) fn hashed(&self, Sale { reference, member, points, refund }: Sale<String>) -> Sale<MemberId> {
-        Sale { reference, member: member.map(|number| self.secret.exact_member(&number)), points, refund }
+    pub(crate) fn hashed(
+        &self,
+        Sale {
+            reference,
+            member,
+            points,
+            refund,
+        }: Sale<String>,
+    ) -> Sale<MemberId> {
+        Sale {
+            reference,
+            member: member.map(|number| self.secret.exact_member(&number)),
+            points,
+            refund,
+        }
     }
 
     fn units(&self, points: u64) -> u64 {
@@ -111,7 +142,9 @@ impl Till {
     }
 
     async fn first_use(&self, reference: &str) -> Result<Option<Recorded>, ChainError> {
-        self.chain.till_entry(&self.program.merchant, reference).await
+        self.chain
+            .till_entry(&self.program.merchant, reference)
+            .await
     }
 
     /// Returns the reference for a receipt's award, and the units that it has left if it is recorded. A redemption on
@@ -120,7 +153,10 @@ impl Till {
         match self.first_use(receipt).await?.map(|first| first.reversible) {
             Some(None) => {
                 let other = derived(receipt, "earned");
-                let left = self.first_use(&other).await?.and_then(|first| first.reversible);
+                let left = self
+                    .first_use(&other)
+                    .await?
+                    .and_then(|first| first.reversible);
                 Ok((other, left))
             }
             left => Ok((receipt.into(), left.flatten())),
@@ -137,17 +173,26 @@ impl Till {
                 change: change(member, units, sale.points < 0),
             }))
         };
-        let Some(refund) = &sale.refund else { return Ok(Some(plain(&sale.reference))) };
+        let Some(refund) = &sale.refund else {
+            return Ok(Some(plain(&sale.reference)));
+        };
         let first_total = derived(sale.subject(), "refunded");
         let has_totals = self.first_use(&first_total).await?.is_some();
         let (award, left) = self.award_of(sale.subject()).await?;
         let reverse = |reference, units| Entry {
             reference,
-            change: Change::Reverse { sale: award.clone(), units: Some(units) },
+            change: Change::Reverse {
+                sale: award.clone(),
+                units: Some(units),
+            },
         };
         Ok(Some(match refund {
             Refund::Leaves(kept) => {
-                let mut entries = if left.is_none() { plain(&award) } else { Vec::new() };
+                let mut entries = if left.is_none() {
+                    plain(&award)
+                } else {
+                    Vec::new()
+                };
                 let left = left.unwrap_or(units);
                 // Two writers that have read the same state choose the same reference, so only one of them reverses.
                 let reference = if has_totals {
@@ -161,11 +206,19 @@ impl Till {
             }
             Refund::Of { .. } if has_totals && left > Some(0) => return Ok(None),
             // A guest's sale has earned nothing.
-            Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => Vec::new(),
+            Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => {
+                Vec::new()
+            }
             Refund::Of { sale: None, .. } if left.is_none() => plain(&sale.reference),
             Refund::Of { ordinal, .. } => match self.first_use(&sale.reference).await? {
                 // The refund was imported before without its sale.
-                Some(first) if plain("").iter().any(|entry| entry.content() == first.content) => Vec::new(),
+                Some(first)
+                    if plain("")
+                        .iter()
+                        .any(|entry| entry.content() == first.content) =>
+                {
+                    Vec::new()
+                }
                 _ => vec![reverse(
                     derived(&sale.reference, &format!("refund{}-{ordinal}", sale.points)),
                     units,
@@ -177,25 +230,46 @@ impl Till {
     /// Records sales for which [`fits`] holds.
     pub(crate) async fn record(&self, sales: &[Sale<MemberId>]) -> Result<Batch, RecordError> {
         let plans = Vec::from_iter(sales.iter().map(|sale| self.plan(sale)));
-        let plans: Vec<_> = stream::iter(plans).buffered(CONCURRENT_READS).try_collect().await?;
-        let skipped = (0..plans.len()).filter(|index| plans[*index].is_none()).collect();
-        let is_unmatched =
-            |at: &usize| sales[*at].member.is_none() && plans[*at].as_ref().is_some_and(Vec::is_empty);
+        let plans: Vec<_> = stream::iter(plans)
+            .buffered(CONCURRENT_READS)
+            .try_collect()
+            .await?;
+        let skipped = (0..plans.len())
+            .filter(|index| plans[*index].is_none())
+            .collect();
+        let is_unmatched = |at: &usize| {
+            sales[*at].member.is_none() && plans[*at].as_ref().is_some_and(Vec::is_empty)
+        };
         let unmatched = (0..plans.len()).filter(is_unmatched).collect();
         let plans = Vec::from_iter(plans.into_iter().map(Option::unwrap_or_default));
         let mut batch = Batch {
             skipped,
             unmatched,
-            ..self.record_groups(plans.iter().cloned().enumerate().collect()).await?
+            ..self
+                .record_groups(plans.iter().cloned().enumerate().collect())
+                .await?
         };
         let mut renamed = Vec::new();
         for (index, code) in std::mem::take(&mut batch.rejected) {
-            if let (ENTRY_CONFLICT, [entry @ Entry { change: Change::Award { .. }, .. }]) =
-                (code, &plans[index][..])
+            if let (
+                ENTRY_CONFLICT,
+                [
+                    entry @ Entry {
+                        change: Change::Award { .. },
+                        ..
+                    },
+                ],
+            ) = (code, &plans[index][..])
                 && let (reference, _) = self.award_of(&entry.reference).await?
                 && reference != entry.reference
             {
-                renamed.push((index, vec![Entry { reference, ..entry.clone() }]));
+                renamed.push((
+                    index,
+                    vec![Entry {
+                        reference,
+                        ..entry.clone()
+                    }],
+                ));
             } else {
                 batch.rejected.push((index, code));
             }
@@ -217,7 +291,11 @@ impl Till {
         let mut parts = Vec::from_iter((!groups.is_empty()).then_some(&groups[..]));
         while let Some(part) = parts.pop() {
             let entries = Vec::from_iter(part.iter().flat_map(|(_, entries)| entries).cloned());
-            let code = match self.chain.record_entries(&self.key, self.program.merchant, &entries).await {
+            let code = match self
+                .chain
+                .record_entries(&self.key, self.program.merchant, &entries)
+                .await
+            {
                 Ok(done) => {
                     add(&mut batch.entries, done);
                     continue;

@@ -11,7 +11,10 @@ use crate::sale::{Sale, Statement, Status, reference};
 
 /// The currencies of ISO 4217 whose smallest unit is not a hundredth, with their decimals.
 const MINOR_UNITS: [(&str, u32); 2] = [
-    ("BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF", 0),
+    (
+        "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF",
+        0,
+    ),
     ("BHD IQD JOD KWD LYD OMR TND", 3),
 ];
 
@@ -20,8 +23,15 @@ fn texts(body: &Value, path: &str) -> Result<Vec<String>, String> {
     let mut values = vec![body];
     for step in path.trim_end_matches('?').split('.') {
         values = match step.strip_suffix("[]") {
-            Some(list) => values.into_iter().filter_map(|value| value[list].as_array()).flatten().collect(),
-            None => values.into_iter().filter_map(|value| value.get(step)).collect(),
+            Some(list) => values
+                .into_iter()
+                .filter_map(|value| value[list].as_array())
+                .flatten()
+                .collect(),
+            None => values
+                .into_iter()
+                .filter_map(|value| value.get(step))
+                .collect(),
         };
     }
     let text = |value: &Value| match value {
@@ -38,7 +48,9 @@ fn text(body: &Value, path: &str) -> Result<String, String> {
     match &texts(body, path)?[..] {
         [one] => Ok(one.clone()),
         [] if path.ends_with('?') => Ok(String::new()),
-        _ => Err(format!("the body must be an object whose {path:?} is a string or a number")),
+        _ => Err(format!(
+            "the body must be an object whose {path:?} is a string or a number"
+        )),
     }
 }
 
@@ -58,28 +70,49 @@ impl Webhook {
         url: Option<String>,
         per: Per,
     ) -> Result<Self, &'static str> {
-        let fields = profile.webhook.clone().ok_or("the profile has no section [webhook]")?;
+        let fields = profile
+            .webhook
+            .clone()
+            .ok_or("the profile has no section [webhook]")?;
         let url = match fields.signature.covers_url {
-            true => url.ok_or("this till signs the URL that it calls; pass that URL as --public-url")?,
+            true => {
+                url.ok_or("this till signs the URL that it calls; pass that URL as --public-url")?
+            }
             false => String::new(),
         };
-        Ok(Self { profile, fields, key: hmac::Key::new(hmac::HMAC_SHA256, secret), url, per })
+        Ok(Self {
+            profile,
+            fields,
+            key: hmac::Key::new(hmac::HMAC_SHA256, secret),
+            url,
+            per,
+        })
     }
 
     /// Whether this is the unsigned request with which a till tests a new webhook.
     pub(crate) fn is_ping(&self, body: &[u8]) -> bool {
-        self.fields.ping.as_ref().is_some_and(|start| !start.is_empty() && body.starts_with(start.as_bytes()))
+        self.fields
+            .ping
+            .as_ref()
+            .is_some_and(|start| !start.is_empty() && body.starts_with(start.as_bytes()))
     }
 
     pub(crate) fn authenticate(&self, headers: &HeaderMap, body: &[u8]) -> Result<(), String> {
-        let Signature { header, prefix, encoding, covers_url } = &self.fields.signature;
+        let Signature {
+            header,
+            prefix,
+            encoding,
+            covers_url,
+        } = &self.fields.signature;
         let (name, encoding) = match encoding {
             TagEncoding::Hex => ("HEX", &HEXLOWER_PERMISSIVE),
             TagEncoding::Base64 => ("BASE64", &BASE64),
         };
-        let tag = headers
-            .get(header)
-            .and_then(|value| encoding.decode(value.as_bytes().strip_prefix(prefix.as_bytes())?).ok());
+        let tag = headers.get(header).and_then(|value| {
+            encoding
+                .decode(value.as_bytes().strip_prefix(prefix.as_bytes())?)
+                .ok()
+        });
         tag.and_then(|tag| hmac::verify(&self.key, &[self.url.as_bytes(), body].concat(), &tag).ok()).ok_or_else(|| {
             let url = if *covers_url { "the connector's --public-url and " } else { "" };
             format!("send `{header}: {prefix}{name}` with the HMAC-SHA256 of {url}the body, or run the connector with this till's --profile")
@@ -99,37 +132,62 @@ impl Webhook {
             }
             None => self.fields.decimals.into(),
         };
-        texts(body, path)?.iter().filter(|text| !text.is_empty()).try_fold(None, |sum, text| {
-            let amount = plain(text)
-                .ok_or_else(|| format!("{path:?} must be a number with a decimal point, such as 12.50"))?;
-            Ok(Some(sum.unwrap_or(0) + amount / 10i128.pow(decimals)))
-        })
+        texts(body, path)?
+            .iter()
+            .filter(|text| !text.is_empty())
+            .try_fold(None, |sum, text| {
+                let amount = plain(text).ok_or_else(|| {
+                    format!("{path:?} must be a number with a decimal point, such as 12.50")
+                })?;
+                Ok(Some(sum.unwrap_or(0) + amount / 10i128.pow(decimals)))
+            })
     }
 
     /// Returns the sale in a request, or `None` if it cannot affect any points.
     pub(crate) fn parse(&self, body: &[u8]) -> Result<Option<Sale<String>>, String> {
         let fields = &self.fields;
-        let body = &serde_json::from_slice(body).map_err(|error| format!("the body is not JSON: {error}"))?;
-        let holds =
-            |(path, value): (&String, &String)| texts(body, path).is_ok_and(|found| found.contains(value));
+        let body = &serde_json::from_slice(body)
+            .map_err(|error| format!("the body is not JSON: {error}"))?;
+        let holds = |(path, value): (&String, &String)| {
+            texts(body, path).is_ok_and(|found| found.contains(value))
+        };
         if !fields.only.iter().all(holds) || fields.skip.iter().any(holds) {
             return Ok(None);
         }
         let amount = self
             .sum(body, Some(&fields.amount))?
             .ok_or_else(|| format!("the body has no amount in {:?}", fields.amount))?;
-        let beyond_net = self.sum(body, fields.net.as_ref())?.map(|net| (amount - net).max(0));
-        let status =
-            fields.status.as_ref().map(|path| self.profile.status(&text(body, path)?)).transpose()?;
-        let sale =
-            fields.sale.as_ref().map(|path| texts(body, path)).transpose()?.unwrap_or_default().concat();
+        let beyond_net = self
+            .sum(body, fields.net.as_ref())?
+            .map(|net| (amount - net).max(0));
+        let status = fields
+            .status
+            .as_ref()
+            .map(|path| self.profile.status(&text(body, path)?))
+            .transpose()?;
+        let sale = fields
+            .sale
+            .as_ref()
+            .map(|path| texts(body, path))
+            .transpose()?
+            .unwrap_or_default()
+            .concat();
         let says = Statement {
             reference: reference(&text(body, &fields.reference)?)?.into(),
-            member: self.profile.member(&text(body, &fields.member)?)?.map(Into::into),
+            member: self
+                .profile
+                .member(&text(body, &fields.member)?)?
+                .map(Into::into),
             status: status.flatten().unwrap_or(Status::Paid),
             amount,
-            refunded: self.sum(body, fields.refunded.as_ref())?.or(beyond_net).unwrap_or(0),
-            sale: (!sale.is_empty()).then(|| reference(&sale)).transpose()?.map(Into::into),
+            refunded: self
+                .sum(body, fields.refunded.as_ref())?
+                .or(beyond_net)
+                .unwrap_or(0),
+            sale: (!sale.is_empty())
+                .then(|| reference(&sale))
+                .transpose()?
+                .map(Into::into),
         };
         if says.member.is_none() && !says.is_refund() {
             return Ok(None);

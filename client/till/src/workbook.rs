@@ -19,11 +19,19 @@ pub(crate) const BREAK: &str = "\u{2028}";
 pub(crate) const FLAW: char = '\u{1}';
 
 fn unreadable(why: impl std::fmt::Display) -> TillError {
-    invalid(1, format!("this is not a readable xlsx workbook: {why}"), "save it again as xlsx or CSV")
+    invalid(
+        1,
+        format!("this is not a readable xlsx workbook: {why}"),
+        "save it again as xlsx or CSV",
+    )
 }
 
 fn too_large() -> TillError {
-    invalid(1, "the workbook unpacks to more than 256 MiB", "save it as CSV")
+    invalid(
+        1,
+        "the workbook unpacks to more than 256 MiB",
+        "save it as CSV",
+    )
 }
 
 /// Writes a number with the 15 digits that a spreadsheet keeps, and so that its point cannot separate thousands.
@@ -32,7 +40,14 @@ fn number(value: f64) -> String {
         return format!("{value:E}").replace('E', "E+");
     }
     let text = format!("{value:.14e}").parse().unwrap_or(value).to_string();
-    if text.split_once('.').is_some_and(|(_, fraction)| fraction.len() == 3) { text + "0" } else { text }
+    if text
+        .split_once('.')
+        .is_some_and(|(_, fraction)| fraction.len() == 3)
+    {
+        text + "0"
+    } else {
+        text
+    }
 }
 
 fn text(cell: &DataRef<'_>, format: &str) -> String {
@@ -48,9 +63,10 @@ fn text(cell: &DataRef<'_>, format: &str) -> String {
         }
         DataRef::Float(value) => number(*value),
         DataRef::DateTime(date) => format!("{}{FLAW}is a date", date.as_f64()),
-        other => {
-            calamine::Data::from(other.clone()).to_string().replace("\r\n", "\n").replace(['\r', '\n'], BREAK)
-        }
+        other => calamine::Data::from(other.clone())
+            .to_string()
+            .replace("\r\n", "\n")
+            .replace(['\r', '\n'], BREAK),
     }
 }
 
@@ -61,7 +77,10 @@ fn uncalculated(
 ) -> Result<BTreeSet<(u32, u32)>, TillError> {
     let mut cells = workbook.worksheet_cells_reader(sheet).map_err(unreadable)?;
     let mut found = BTreeSet::new();
-    while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(unreadable)? {
+    while let Some(cell) = cells
+        .next_cell_with_formula_metadata()
+        .map_err(unreadable)?
+    {
         match (cell.formula, cell.value) {
             (Some(_), DataRef::Empty) => found.insert(cell.pos),
             (Some(_), _) => return Ok(BTreeSet::new()),
@@ -85,12 +104,20 @@ fn check_size(file: &File) -> Result<(), TillError> {
 pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError> {
     check_size(&file)?;
     let mut workbook = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
-    let visible = workbook.sheets_metadata().iter().filter(|found| found.visible == SheetVisible::Visible);
+    let visible = workbook
+        .sheets_metadata()
+        .iter()
+        .filter(|found| found.visible == SheetVisible::Visible);
     let mut names = Vec::from_iter(visible.map(|found| found.name.clone()));
     names.retain(|name| {
-        workbook.worksheet_cells_reader(name).is_ok_and(|mut cells| !matches!(cells.next_cell(), Ok(None)))
+        workbook
+            .worksheet_cells_reader(name)
+            .is_ok_and(|mut cells| !matches!(cells.next_cell(), Ok(None)))
     });
-    let Some(name) = names.iter().find(|name| sheet.map_or(names.len() == 1, |sheet| sheet == *name)) else {
+    let Some(name) = names
+        .iter()
+        .find(|name| sheet.map_or(names.len() == 1, |sheet| sheet == *name))
+    else {
         return Err(invalid(
             1,
             format!("the workbook has data in the sheets {names:?}"),
@@ -98,9 +125,15 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         ));
     };
     let formulas = uncalculated(&mut workbook, name)?;
-    let merged = workbook.merge_cells_by_sheet_name(name).map_err(unreadable)?;
-    let merged =
-        BTreeSet::from_iter(merged.iter().filter(|area| area.end.0 > area.start.0).map(|area| area.start));
+    let merged = workbook
+        .merge_cells_by_sheet_name(name)
+        .map_err(unreadable)?;
+    let merged = BTreeSet::from_iter(
+        merged
+            .iter()
+            .filter(|area| area.end.0 > area.start.0)
+            .map(|area| area.start),
+    );
     let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
     let mut out = BufWriter::new(crate::repeats::temporary()?);
     let mut at = (0, 0);
@@ -110,17 +143,31 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         if (row, column) < at || row >= MAX_ROWS || column as usize >= MAX_COLUMNS {
             return Err(unreadable("its cells are out of order"));
         }
-        let format = cells.styles().get(style).and_then(|style| style.number_format.as_ref());
-        let value = match text(cell.get_value(), format.map_or("", |format| &format.format_code))
-            .replace('"', "\"\"")
+        let format = cells
+            .styles()
+            .get(style)
+            .and_then(|style| style.number_format.as_ref());
+        let value = match text(
+            cell.get_value(),
+            format.map_or("", |format| &format.format_code),
+        )
+        .replace('"', "\"\"")
         {
-            _ if formulas.contains(&(row, column)) => format!("{FLAW}is a formula without a saved result"),
+            _ if formulas.contains(&(row, column)) => {
+                format!("{FLAW}is a formula without a saved result")
+            }
             value if value.is_empty() => continue,
-            value if merged.contains(&(row, column)) => format!("{value}{FLAW}is merged over several rows"),
+            value if merged.contains(&(row, column)) => {
+                format!("{value}{FLAW}is merged over several rows")
+            }
             value => value,
         };
         let commas = ",".repeat((column - if row == at.0 { at.1 } else { 0 }) as usize);
-        write!(out, "{}{commas}\"{value}\"", "\n".repeat((row - at.0) as usize))?;
+        write!(
+            out,
+            "{}{commas}\"{value}\"",
+            "\n".repeat((row - at.0) as usize)
+        )?;
         at = (row, column);
         written += (commas.len() + value.len()) as u64;
         if written > MAX_UNPACKED {

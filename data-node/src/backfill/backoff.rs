@@ -39,7 +39,13 @@ impl Backoff {
             return false;
         }
         let length = before.map_or(FIRST, |length| (length * 2).min(LONGEST));
-        self.pauses.insert(group, Pause { until: now + length, length });
+        self.pauses.insert(
+            group,
+            Pause {
+                until: now + length,
+                length,
+            },
+        );
         true
     }
 
@@ -50,7 +56,11 @@ impl Backoff {
 
     /// Returns the placement groups that are in backoff at `now`.
     pub(crate) fn now(&self, now: Instant) -> Vec<PgKey> {
-        self.pauses.iter().filter(|(_, pause)| now < pause.until).map(|(group, _)| *group).collect()
+        self.pauses
+            .iter()
+            .filter(|(_, pause)| now < pause.until)
+            .map(|(group, _)| *group)
+            .collect()
     }
 
     /// Updates the set of unresponsive nodes. If it has changed, resets all backoffs.
@@ -99,7 +109,10 @@ mod tests {
             assert!(left_out.add((PoolId(1), PgId(n)), start));
         }
         assert!(!left_out.add((PoolId(2), PgId(0)), start));
-        assert!(left_out.add((PoolId(1), PgId(0)), start), "it is one of them");
+        assert!(
+            left_out.add((PoolId(1), PgId(0)), start),
+            "it is one of them"
+        );
         let later = start + FIRST + LONGEST;
         assert!(left_out.add((PoolId(2), PgId(0)), later));
         assert_eq!(left_out.now(later), [(PoolId(2), PgId(0))]);

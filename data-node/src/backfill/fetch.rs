@@ -35,14 +35,20 @@ impl Backfiller {
         piece: &MissingPiece,
     ) -> Result<(SignedReceipt, bool), RpcError> {
         let _frame = Frame::enter("fetching a piece");
-        let (digest, begun) = (piece.digests.get(usize::from(piece.slot)).copied(), Instant::now());
+        let (digest, begun) = (
+            piece.digests.get(usize::from(piece.slot)).copied(),
+            Instant::now(),
+        );
         let header = |digest: Option<PieceDigest>| PieceHeader {
             pool: piece.pool,
             chunk: piece.chunk,
             slot: piece.slot,
             upload: BACKFILL,
             row_version: piece.row_version,
-            shard: digest.map(|digest| Shard { digest, chunk_length: piece.length }),
+            shard: digest.map(|digest| Shard {
+                digest,
+                chunk_length: piece.length,
+            }),
         };
         if digest != Some(UNKNOWN_DIGEST)
             && let Some(receipt) = vouched(disk, header(digest)).await?
@@ -52,10 +58,14 @@ impl Backfiller {
             return Ok((receipt, false));
         }
         let (parts, crc, digest) = match digest {
-            None => self.copy(piece).await.map(|(parts, crc)| (parts, crc, None))?,
-            Some(_) => {
-                self.rebuild(piece).await.map(|(shard, crc, digest)| (vec![shard], crc, Some(digest)))?
-            }
+            None => self
+                .copy(piece)
+                .await
+                .map(|(parts, crc)| (parts, crc, None))?,
+            Some(_) => self
+                .rebuild(piece)
+                .await
+                .map(|(shard, crc, digest)| (vec![shard], crc, Some(digest)))?,
         };
         let (header, begun) = (header(digest), Instant::now());
         // The expected digest may only be known now, so check the local piece again.
@@ -88,16 +98,28 @@ impl Backfiller {
         length: u32,
     ) -> Result<(Vec<Bytes>, u32), RpcError> {
         let &MissingPiece { pool, chunk, .. } = piece;
-        let digest = slot.and_then(|s| piece.digests.get(usize::from(s))).copied().unwrap_or(piece.chunk.0);
+        let digest = slot
+            .and_then(|s| piece.digests.get(usize::from(s)))
+            .copied()
+            .unwrap_or(piece.chunk.0);
         let (mut parts, mut hasher, mut crc, mut at) = (Vec::new(), blake3::Hasher::new(), 0, 0);
         let mut round_trip = Duration::ZERO;
         while at < length {
             let begun = Instant::now();
             let step = self.load.step(begun, round_trip).min(length - at);
-            let read = ReadRequest { pool, chunk, disk: Some(disk), slot, offset: at, length: step };
+            let read = ReadRequest {
+                pool,
+                chunk,
+                disk: Some(disk),
+                slot,
+                offset: at,
+                length: step,
+            };
             let reading = async {
-                let call =
-                    self.endpoint.open(target, &DataRequest::ReadPiece(read).into(), FETCH_TIMEOUT).await?;
+                let call = self
+                    .endpoint
+                    .open(target, &DataRequest::ReadPiece(read).into(), FETCH_TIMEOUT)
+                    .await?;
                 round_trip = call.round_trip();
                 let mut reply = call.finish().await?;
                 let take = |part: &Bytes| {
@@ -107,16 +129,26 @@ impl Backfiller {
                 collect(&mut reply.body, step as usize, take).await
             };
             let late = |_| {
-                RpcError::new(ErrorCode::Timeout, format!("timed out reading a piece from {}", target.node))
+                RpcError::new(
+                    ErrorCode::Timeout,
+                    format!("timed out reading a piece from {}", target.node),
+                )
             };
-            parts.extend(progress::timeout(FETCH_TIMEOUT, reading).await.map_err(late)??);
+            parts.extend(
+                progress::timeout(FETCH_TIMEOUT, reading)
+                    .await
+                    .map_err(late)??,
+            );
             at += step;
             self.throttle(begun).await;
         }
         if digest == UNKNOWN_DIGEST || *hasher.finalize().as_bytes() == digest {
             return Ok((parts, crc));
         }
-        let reason = format!("data from {} fails the hash check for chunk {}", target.node, piece.chunk);
+        let reason = format!(
+            "data from {} fails the hash check for chunk {}",
+            target.node, piece.chunk
+        );
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 
@@ -126,17 +158,26 @@ impl Backfiller {
         let known = self.map.get();
         let row = known.row(piece.pool, &piece.chunk, piece.row_version)?;
         let target = |(slot, disk): (u8, DiskId)| Some((slot, disk, known.target(disk).ok()?));
-        let own =
-            row.sources.get(usize::from(piece.slot)).into_iter().flatten().map(|s| (piece.slot, s.disk));
+        let own = row
+            .sources
+            .get(usize::from(piece.slot))
+            .into_iter()
+            .flatten()
+            .map(|s| (piece.slot, s.disk));
         let others = row.holders().filter(|(slot, _)| *slot != piece.slot);
         let sources = Vec::from_iter(own.chain(others).filter_map(target));
-        Ok(self.endpoint.nearest_first(sources, |(_, _, target)| target).await)
+        Ok(self
+            .endpoint
+            .nearest_first(sources, |(_, _, target)| target)
+            .await)
     }
 
     /// Reads a replica from the first slot that has an intact one. Returns its bytes and their CRC.
     async fn copy(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
-        let mut last =
-            RpcError::new(ErrorCode::Unavailable, "no other disk is available to copy the piece from");
+        let mut last = RpcError::new(
+            ErrorCode::Unavailable,
+            "no other disk is available to copy the piece from",
+        );
         for (_, disk, target) in self.others(piece).await? {
             match self.read(&target, piece, (disk, None), piece.length).await {
                 Ok(copy) => return Ok(copy),
@@ -151,10 +192,21 @@ impl Backfiller {
     async fn rebuild(&self, piece: &MissingPiece) -> Result<(Bytes, u32, PieceDigest), RpcError> {
         let known = self.map.get();
         let unknown = || RpcError::not_found(format!("pool number {}", piece.pool.0));
-        let scheme = known.topology.pools.get(&piece.pool).ok_or_else(unknown)?.pool.scheme;
+        let scheme = known
+            .topology
+            .pools
+            .get(&piece.pool)
+            .ok_or_else(unknown)?
+            .pool
+            .scheme;
         // Prefer shards with known digests. If any other is used, the result is verified against the chunk
         // id.
-        let known = |slot: u8| piece.digests.get(usize::from(slot)).is_some_and(|d| *d != UNKNOWN_DIGEST);
+        let known = |slot: u8| {
+            piece
+                .digests
+                .get(usize::from(slot))
+                .is_some_and(|d| *d != UNKNOWN_DIGEST)
+        };
         let mut others = self.others(piece).await?;
         others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !known(*slot)));
         let mut waiting = others.into_iter().peekable();
@@ -179,8 +231,10 @@ impl Backfiller {
             }
         }
         let (mut running, mut had) = (JoinSet::new(), shards.iter().flatten().count());
-        let mut last =
-            RpcError::new(ErrorCode::Unavailable, "too few shards are available to reconstruct the piece");
+        let mut last = RpcError::new(
+            ErrorCode::Unavailable,
+            "too few shards are available to reconstruct the piece",
+        );
         while had < scheme.needed() {
             while had + running.len() < scheme.needed()
                 && let Some((slot, disk, target)) = waiting.next()
@@ -188,7 +242,12 @@ impl Backfiller {
                 let (filler, piece) = (self.clone(), piece.clone());
                 let length = scheme.piece_length(piece.length);
                 running.spawn(progress::inherit(async move {
-                    (slot, filler.read(&target, &piece, (disk, Some(slot)), length).await)
+                    (
+                        slot,
+                        filler
+                            .read(&target, &piece, (disk, Some(slot)), length)
+                            .await,
+                    )
                 }));
             }
             match running.join_next().await {
@@ -224,21 +283,30 @@ fn make(
     let guessed = wanted == UNKNOWN_DIGEST || shards.iter().enumerate().any(used);
     let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
     let whole = if guessed {
-        Some(stripe.join(shards.clone(), piece.length).map_err(RpcError::internal)?)
+        Some(
+            stripe
+                .join(shards.clone(), piece.length)
+                .map_err(RpcError::internal)?,
+        )
     } else {
         None
     };
-    let shard = stripe.rebuild(shards, piece.length, usize::from(piece.slot)).map_err(RpcError::internal)?;
+    let shard = stripe
+        .rebuild(shards, piece.length, usize::from(piece.slot))
+        .map_err(RpcError::internal)?;
     let digest = *blake3::hash(&shard).as_bytes();
     let right = match whole {
         Some(parts) => {
-            ChunkId::of(&parts.concat()) == piece.chunk && (wanted == UNKNOWN_DIGEST || digest == wanted)
+            ChunkId::of(&parts.concat()) == piece.chunk
+                && (wanted == UNKNOWN_DIGEST || digest == wanted)
         }
         None => digest == wanted,
     };
     if !right {
-        let reason =
-            format!("the shard reconstructed for chunk {} does not match what was committed", piece.chunk);
+        let reason = format!(
+            "the shard reconstructed for chunk {} does not match what was committed",
+            piece.chunk
+        );
         return Err(RpcError::new(ErrorCode::Corrupt, reason));
     }
     let crc = crc32c::crc32c(&shard);
@@ -246,7 +314,12 @@ fn make(
 }
 
 /// Returns a receipt if the disk already holds an intact piece that matches `header`.
-async fn vouched(disk: &Arc<DiskStore>, header: PieceHeader) -> Result<Option<SignedReceipt>, RpcError> {
+async fn vouched(
+    disk: &Arc<DiskStore>,
+    header: PieceHeader,
+) -> Result<Option<SignedReceipt>, RpcError> {
     let store = disk.clone();
-    tokio::task::spawn_blocking(move || store.vouch(header)).await.map_err(RpcError::internal)?
+    tokio::task::spawn_blocking(move || store.vouch(header))
+        .await
+        .map_err(RpcError::internal)?
 }

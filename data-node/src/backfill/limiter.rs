@@ -56,22 +56,36 @@ impl FetchPermit {
 
 impl FetchLimiter {
     pub(crate) fn new() -> Self {
-        Self { room: Arc::new(Semaphore::new(NODE_PERMITS)), alone: Arc::default() }
+        Self {
+            room: Arc::new(Semaphore::new(NODE_PERMITS)),
+            alone: Arc::default(),
+        }
     }
 
     /// Waits for `places` permits. Returns `None` if the semaphore is closed.
     pub(crate) async fn next(&self, load: &ForegroundLoad, places: usize) -> Option<FetchPermit> {
-        let room = self.room.clone().acquire_many_owned(places as u32).await.ok()?;
+        let room = self
+            .room
+            .clone()
+            .acquire_many_owned(places as u32)
+            .await
+            .ok()?;
         let longest = LONGEST * places as u32;
         // While clients are active only one fetch runs. Check every [`RECENT`] whether they have gone idle,
         // in which case this fetch can start too. It keeps its position in the queue between checks.
         let mut alone = std::pin::pin!(self.alone.clone().lock_owned());
         while load.fetches(NODE_PERMITS, Instant::now()) == 1 {
             if let Ok(alone) = tokio::time::timeout(RECENT, alone.as_mut()).await {
-                return Some(FetchPermit { held: Some((room, Some(alone))), longest });
+                return Some(FetchPermit {
+                    held: Some((room, Some(alone))),
+                    longest,
+                });
             }
         }
-        Some(FetchPermit { held: Some((room, None)), longest })
+        Some(FetchPermit {
+            held: Some((room, None)),
+            longest,
+        })
     }
 }
 
@@ -92,13 +106,20 @@ mod tests {
     #[tokio::test]
     async fn fetches_are_serialized_only_while_clients_are_active() {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
-        let mut held: Vec<_> =
-            (0..NODE_PERMITS).map(|_| poll_once(turns.next(&load, 1)).expect("a turn")).collect();
-        assert!(poll_once(turns.next(&load, 1)).is_none(), "there is no more room");
+        let mut held: Vec<_> = (0..NODE_PERMITS)
+            .map(|_| poll_once(turns.next(&load, 1)).expect("a turn"))
+            .collect();
+        assert!(
+            poll_once(turns.next(&load, 1)).is_none(),
+            "there is no more room"
+        );
         held.clear();
         load.record(Instant::now() + Duration::from_secs(3600));
         let first = poll_once(turns.next(&load, 1)).expect("one may");
-        assert!(poll_once(turns.next(&load, 1)).is_none(), "the next one waits for it");
+        assert!(
+            poll_once(turns.next(&load, 1)).is_none(),
+            "the next one waits for it"
+        );
         drop(first);
         assert!(poll_once(turns.next(&load, 1)).is_some());
     }
@@ -106,10 +127,18 @@ mod tests {
     #[tokio::test]
     async fn long_chunks_take_the_place_of_several() {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
-        assert_eq!([1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(places), [1, 1, 2, 4, 4]);
+        assert_eq!(
+            [1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(places),
+            [1, 1, 2, 4, 4]
+        );
         let longest = places(16 << 20);
-        let held: Vec<_> = (0..2).map(|_| poll_once(turns.next(&load, longest)).expect("a turn")).collect();
-        assert!(poll_once(turns.next(&load, 1)).is_none(), "two of 16 MiB are as many as there may be");
+        let held: Vec<_> = (0..2)
+            .map(|_| poll_once(turns.next(&load, longest)).expect("a turn"))
+            .collect();
+        assert!(
+            poll_once(turns.next(&load, 1)).is_none(),
+            "two of 16 MiB are as many as there may be"
+        );
         drop(held);
         assert!(poll_once(turns.next(&load, longest)).is_some());
     }
@@ -118,8 +147,13 @@ mod tests {
     async fn slow_fetch_releases_the_exclusive_permit() {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
         load.record(Instant::now() + Duration::from_secs(3600));
-        let first = poll_once(turns.next(&load, 1)).expect("one may").expect("there are turns");
-        let first = FetchPermit { longest: Duration::ZERO, ..first };
+        let first = poll_once(turns.next(&load, 1))
+            .expect("one may")
+            .expect("there are turns");
+        let first = FetchPermit {
+            longest: Duration::ZERO,
+            ..first
+        };
         let hangs = tokio::spawn(first.spend(std::future::pending::<()>()));
         let second = tokio::time::timeout(Duration::from_secs(60), turns.next(&load, 1)).await;
         assert!(second.is_ok(), "the others wait for who hangs");
@@ -131,8 +165,13 @@ mod tests {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
         let mut hang = Vec::new();
         for _ in 0..NODE_PERMITS {
-            let turn = poll_once(turns.next(&load, 1)).expect("a turn").expect("there are turns");
-            let turn = FetchPermit { longest: Duration::ZERO, ..turn };
+            let turn = poll_once(turns.next(&load, 1))
+                .expect("a turn")
+                .expect("there are turns");
+            let turn = FetchPermit {
+                longest: Duration::ZERO,
+                ..turn
+            };
             hang.push(tokio::spawn(turn.spend(std::future::pending::<()>())));
         }
         let next = tokio::time::timeout(Duration::from_secs(60), turns.next(&load, 1)).await;

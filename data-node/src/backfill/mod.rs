@@ -87,7 +87,10 @@ impl Backfiller {
     pub(crate) async fn run(self, work: watch::Receiver<Vec<DiskId>>, shutdown: Shutdown) {
         let mut running = JoinSet::new();
         for disk in self.disks.iter() {
-            running.spawn(self.clone().backfill_loop(disk.clone(), work.clone(), shutdown.clone()));
+            running.spawn(
+                self.clone()
+                    .backfill_loop(disk.clone(), work.clone(), shutdown.clone()),
+            );
         }
         running.join_all().await;
     }
@@ -101,8 +104,16 @@ impl Backfiller {
         let _frame = Frame::enter("backfill");
         let (mut pause, mut backoff) = (FIRST_PAUSE, Backoff::default());
         while !shutdown.is_requested() {
-            let is_due = disk.id().is_some_and(|id| work.borrow_and_update().contains(&id));
-            let pass = async { if is_due { self.fill(&disk, &mut backoff).await } else { Ok(()) } };
+            let is_due = disk
+                .id()
+                .is_some_and(|id| work.borrow_and_update().contains(&id));
+            let pass = async {
+                if is_due {
+                    self.fill(&disk, &mut backoff).await
+                } else {
+                    Ok(())
+                }
+            };
             match shutdown.or(pass).await {
                 Some(Ok(())) => pause = FIRST_PAUSE,
                 Some(Err(error)) => {
@@ -128,8 +139,13 @@ impl Backfiller {
         let mut seen = BTreeSet::new();
         loop {
             backoff.set_unresponsive(&self.map.get().suspects);
-            let Filled { groups, missed, got } =
-                self.backfill_batch(disk, id, backoff.now(Instant::now())).await?;
+            let Filled {
+                groups,
+                missed,
+                got,
+            } = self
+                .backfill_batch(disk, id, backoff.now(Instant::now()))
+                .await?;
             if groups.is_empty() {
                 return Ok(());
             }
@@ -178,10 +194,18 @@ impl Backfiller {
                 exclude: exclude.clone(),
                 after: after.clone(),
             };
-            let Response::Missing { pieces, next, groups, dirty, epoch, as_of } =
-                self.metadata.call(&request.into()).await?
+            let Response::Missing {
+                pieces,
+                next,
+                groups,
+                dirty,
+                epoch,
+                as_of,
+            } = self.metadata.call(&request.into()).await?
             else {
-                return Err(RpcError::internal("unexpected response to a request for missing pieces"));
+                return Err(RpcError::internal(
+                    "unexpected response to a request for missing pieces",
+                ));
             };
             let as_of = (epoch, as_of);
             let (begun, open) = open.get_or_insert((as_of, dirty));
@@ -199,8 +223,11 @@ impl Backfiller {
                 let (got, missed) = self.fetch_page(disk, id, (pieces, as_of)).await?;
                 filled.got.extend(got);
                 for (piece, moved) in missed {
-                    let unknown = || RpcError::internal("the list of missing pieces names an unknown pool");
-                    let group = self.group_of(piece.pool, &piece.chunk).ok_or_else(unknown)?;
+                    let unknown =
+                        || RpcError::internal("the list of missing pieces names an unknown pool");
+                    let group = self
+                        .group_of(piece.pool, &piece.chunk)
+                        .ok_or_else(unknown)?;
                     filled.missed.insert(group);
                     let failed = failed.entry(group).or_default();
                     failed.moved |= moved;
@@ -233,12 +260,25 @@ impl Backfiller {
         let (fetched, missed) = self.fetch_all(disk, pieces).await?;
         // If the slot has moved meanwhile, the piece stays staged until the next reconciliation scan.
         let known = self.map.get();
-        let new = fetched.iter().filter(|(_, is_new)| *is_new).map(|(r, _)| &r.receipt);
-        let got = new.filter_map(|r| self.group_of(r.pool, &r.chunk)).collect();
-        let receipts: Vec<SignedReceipt> = fetched.into_iter().map(|(receipt, _)| receipt).collect();
-        let ours =
-            |r: &&SignedReceipt| known.row(r.receipt.pool, &r.receipt.chunk, r.receipt.row_version).is_ok();
-        let committed: Vec<FeedItem> = receipts.iter().filter(ours).map(|r| committed(r, id)).collect();
+        let new = fetched
+            .iter()
+            .filter(|(_, is_new)| *is_new)
+            .map(|(r, _)| &r.receipt);
+        let got = new
+            .filter_map(|r| self.group_of(r.pool, &r.chunk))
+            .collect();
+        let receipts: Vec<SignedReceipt> =
+            fetched.into_iter().map(|(receipt, _)| receipt).collect();
+        let ours = |r: &&SignedReceipt| {
+            known
+                .row(r.receipt.pool, &r.receipt.chunk, r.receipt.row_version)
+                .is_ok()
+        };
+        let committed: Vec<FeedItem> = receipts
+            .iter()
+            .filter(ours)
+            .map(|r| committed(r, id))
+            .collect();
         // Only committed chunks are listed as missing, so mark the pieces live. Do so before closing the
         // tickets, or a range comparison in between would report them missing.
         disk.follow(committed, None);
@@ -258,15 +298,27 @@ impl Backfiller {
         failed: &mut BTreeMap<PgKey, Failed>,
     ) -> Result<(), RpcError> {
         for group in done {
-            let few = |failed: &&Failed| failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved;
-            let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else { continue };
+            let few =
+                |failed: &&Failed| failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved;
+            let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else {
+                continue;
+            };
             tracing::warn!(
                 name: "pieces_that_can_t_be_had_are_set_aside",
                 pieces = pieces.len(),
                 "some pieces could not be fetched; reporting them for a later retry"
             );
             let chunks = pieces.iter().map(|p| (p.pool, p.chunk)).collect();
-            self.metadata.call(&MetadataRequest::ReportBad { disk, chunks, doubted: vec![] }.into()).await?;
+            self.metadata
+                .call(
+                    &MetadataRequest::ReportBad {
+                        disk,
+                        chunks,
+                        doubted: vec![],
+                    }
+                    .into(),
+                )
+                .await?;
             failed.remove(group);
         }
         Ok(())
@@ -275,7 +327,9 @@ impl Backfiller {
     /// Removes from `open`, and returns, the placement groups that have been listed completely. Groups are
     /// listed in order, so these are the ones that end at or before the cursor `next`.
     fn drain_completed(&self, open: &mut Vec<PgKey>, next: Option<&IdPage>) -> Vec<PgKey> {
-        let Some(next) = next else { return std::mem::take(open) };
+        let Some(next) = next else {
+            return std::mem::take(open);
+        };
         let topology = self.map.get().topology;
         let listed = |&(pool, pg): &PgKey| {
             let bits = topology.pools.get(&pool).map(|t| t.pool.pg_bits);
@@ -301,12 +355,22 @@ impl Backfiller {
 
     /// Creates the tracing span for fetching a piece.
     fn task(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
-        let group = self.group_of(piece.pool, &piece.chunk).map(|(pool, pg)| format!("{}/{}", pool.0, pg.0));
-        wmall_traces::task("backfill", Some(&disk.name), group.as_ref().map(|group| group as &dyn Display))
+        let group = self
+            .group_of(piece.pool, &piece.chunk)
+            .map(|(pool, pg)| format!("{}/{}", pool.0, pg.0));
+        wmall_traces::task(
+            "backfill",
+            Some(&disk.name),
+            group.as_ref().map(|group| group as &dyn Display),
+        )
     }
 
     fn group_of(&self, pool: PoolId, chunk: &ChunkId) -> Option<PgKey> {
-        self.map.get().topology.row_of(pool, chunk).map(|(group, _)| group)
+        self.map
+            .get()
+            .topology
+            .row_of(pool, chunk)
+            .map(|(group, _)| group)
     }
 
     async fn close(
@@ -316,7 +380,13 @@ impl Backfiller {
         clean: Vec<PgKey>,
         (epoch, as_of): (u64, u64),
     ) -> Result<(), RpcError> {
-        let request = MetadataRequest::CloseTickets { disk, receipts, clean, as_of, epoch };
+        let request = MetadataRequest::CloseTickets {
+            disk,
+            receipts,
+            clean,
+            as_of,
+            epoch,
+        };
         self.metadata.call(&request.into()).await.map(|_| ())
     }
 
@@ -333,8 +403,8 @@ impl Backfiller {
         let mut waiting = pieces.into_iter().peekable();
         loop {
             while running.len() < self.load.fetches(PARALLEL, Instant::now())
-                && let Some(piece) =
-                    waiting.next_if(|next| under_way == 0 || under_way + places(next.length) <= PARALLEL)
+                && let Some(piece) = waiting
+                    .next_if(|next| under_way == 0 || under_way + places(next.length) <= PARALLEL)
             {
                 let places = places(piece.length);
                 under_way += places;
@@ -385,6 +455,12 @@ impl Backfiller {
 }
 
 fn committed(receipt: &SignedReceipt, own: DiskId) -> FeedItem {
-    let chunk = PoolChunk { pool: receipt.receipt.pool, chunk: receipt.receipt.chunk };
-    FeedItem::Committed { chunk, counted: vec![own] }
+    let chunk = PoolChunk {
+        pool: receipt.receipt.pool,
+        chunk: receipt.receipt.chunk,
+    };
+    FeedItem::Committed {
+        chunk,
+        counted: vec![own],
+    }
 }

@@ -33,9 +33,8 @@ impl DiskError {
     /// not at fault.
     pub(crate) fn is_resource_exhaustion(&self) -> bool {
         let error = match self {
-            Self::Folder(FolderError::Io { source, .. }) | Self::Format(FormatError::Io { source, .. }) => {
-                source
-            }
+            Self::Folder(FolderError::Io { source, .. })
+            | Self::Format(FormatError::Io { source, .. }) => source,
             Self::Journal(OpenError::Io(source)) | Self::Io(source) => source,
             _ => return false,
         };
@@ -45,29 +44,39 @@ impl DiskError {
 
 /// Builds the `Busy` error for a process that has run out of resources. The disk is not at fault.
 pub(crate) fn starved(error: &std::io::Error) -> RpcError {
-    RpcError::new(ErrorCode::Busy, format!("the node has run out of file descriptors or memory: {error}"))
-        .hint("raise the open file limit, or add memory")
+    RpcError::new(
+        ErrorCode::Busy,
+        format!("the node has run out of file descriptors or memory: {error}"),
+    )
+    .hint("raise the open file limit, or add memory")
 }
 
 pub(super) fn append_failed(name: &str, error: &AppendError) -> RpcError {
     match error {
         AppendError::Fenced(why) => fenced(name, why),
         AppendError::Full => full(name),
-        AppendError::Busy => {
-            RpcError::new(ErrorCode::Busy, format!("the write queue of disk {name} is full"))
-        }
+        AppendError::Busy => RpcError::new(
+            ErrorCode::Busy,
+            format!("the write queue of disk {name} is full"),
+        ),
         AppendError::Closed => RpcError::new(ErrorCode::ShuttingDown, "the data node is stopping"),
         AppendError::TooLarge(_) => RpcError::new(ErrorCode::OutOfBounds, error.to_string()),
     }
 }
 
 pub(super) fn fenced(name: &str, why: &str) -> RpcError {
-    RpcError::new(ErrorCode::DiskFailed, format!("disk {name} has failed and rejects writes: {why}"))
-        .hint("replace the disk, or restart the node to have it checked")
+    RpcError::new(
+        ErrorCode::DiskFailed,
+        format!("disk {name} has failed and rejects writes: {why}"),
+    )
+    .hint("replace the disk, or restart the node to have it checked")
 }
 
 pub(super) fn stalled(name: &str, since: Duration) -> RpcError {
-    let reason = format!("a write to disk {name} has been stalled for {} s", since.as_secs());
+    let reason = format!(
+        "a write to disk {name} has been stalled for {} s",
+        since.as_secs()
+    );
     RpcError::new(ErrorCode::DiskStalled, reason)
         .hint("check the disk with `smartctl -a`, and check the kernel log")
 }

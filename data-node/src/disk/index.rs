@@ -34,8 +34,9 @@ use super::piece::{Entry, PieceHeader};
 pub(crate) use batch::IndexBatch;
 pub(crate) use entry::{IndexEntry, PieceLocation, PieceState};
 use layout::{
-    COUNTS_KEY, FEED_KEY, FENCE_KEY, LOSS_KEY, PIECES, POSITION_KEY, SEGMENTS, STAGED, TRASH, decode_held,
-    decode_pair, encode_held, encode_pair, kind_key, parse_key, piece_key, segment_key,
+    COUNTS_KEY, FEED_KEY, FENCE_KEY, LOSS_KEY, PIECES, POSITION_KEY, SEGMENTS, STAGED, TRASH,
+    decode_held, decode_pair, encode_held, encode_pair, kind_key, parse_key, piece_key,
+    segment_key,
 };
 pub(crate) use reader::IndexReader;
 
@@ -79,16 +80,35 @@ impl Index {
     pub(crate) fn load(store: Arc<dyn Store>) -> Result<(Self, Option<Position>), StoreError> {
         let pair = |key: &[u8]| Ok::<_, StoreError>(store.get(key)?.and_then(|b| decode_pair(&b)));
         let position = pair(POSITION_KEY)?.map(|(segment, offset)| Position { segment, offset });
-        let counts = pair(COUNTS_KEY)?.map(|(pieces, bytes)| Counts { pieces, bytes }).unwrap_or_default();
+        let counts = pair(COUNTS_KEY)?
+            .map(|(pieces, bytes)| Counts { pieces, bytes })
+            .unwrap_or_default();
         let fenced_before_ms = pair(FENCE_KEY)?.map_or(0, |p| p.0);
         let mut live_bytes = BTreeMap::new();
         for (key, value) in store.scan(&[SEGMENTS], None, usize::MAX)? {
-            let segment = key.get(1..).and_then(|k| k.try_into().ok()).map(u64::from_be_bytes);
+            let segment = key
+                .get(1..)
+                .and_then(|k| k.try_into().ok())
+                .map(u64::from_be_bytes);
             live_bytes.extend(segment.zip(decode_pair(&value).map(|p| p.0)));
         }
         let (reader, touched) = (IndexReader(store), BTreeSet::new());
-        let (early, end) = (Some(HashMap::new()), position.map_or((0, 0), |p| (p.segment, p.offset)));
-        Ok((Self { reader, counts, live_bytes, touched, early, end, fenced_before_ms }, position))
+        let (early, end) = (
+            Some(HashMap::new()),
+            position.map_or((0, 0), |p| (p.segment, p.offset)),
+        );
+        Ok((
+            Self {
+                reader,
+                counts,
+                live_bytes,
+                touched,
+                early,
+                end,
+                fenced_before_ms,
+            },
+            position,
+        ))
     }
 
     /// Empties the index, and records that unidentified data was lost.
@@ -117,10 +137,17 @@ impl Index {
         (low, high): (ChunkId, ChunkId),
     ) -> impl Iterator<Item = PoolChunk> {
         let key = |chunk| piece_key(&PoolChunk { pool, chunk });
-        batch.0.range(key(low)..=key(high)).filter_map(|(key, _)| parse_key(key))
+        batch
+            .0
+            .range(key(low)..=key(high))
+            .filter_map(|(key, _)| parse_key(key))
     }
 
-    pub(crate) fn held(&self, batch: &IndexBatch, key: &PoolChunk) -> Result<Option<IndexEntry>, StoreError> {
+    pub(crate) fn held(
+        &self,
+        batch: &IndexBatch,
+        key: &PoolChunk,
+    ) -> Result<Option<IndexEntry>, StoreError> {
         match batch.0.get(&piece_key(key)) {
             Some(changed) => Ok(changed.as_deref().and_then(decode_held)),
             None => self.reader.held(key),
@@ -141,7 +168,9 @@ impl Index {
                 self.promise(batch, header, position)?;
             }
             Entry::Copy(header) => self.replay_copy(batch, header, position, length)?,
-            Entry::Tombstone(tombstone) => self.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?,
+            Entry::Tombstone(tombstone) => {
+                self.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?
+            }
         }
         self.reach(batch, position);
         Ok(())
@@ -150,7 +179,10 @@ impl Index {
     /// Records that the index covers the journal up to `position`.
     fn reach(&mut self, batch: &mut IndexBatch, position: Position) {
         self.end = (position.segment, position.offset);
-        batch.0.insert(POSITION_KEY.to_vec(), Some(encode_pair(position.segment, position.offset)));
+        batch.0.insert(
+            POSITION_KEY.to_vec(),
+            Some(encode_pair(position.segment, position.offset)),
+        );
     }
 
     /// Indexes a newly appended piece. Returns false if a shard from a newer replica set version is already
@@ -191,13 +223,32 @@ impl Index {
                 batch.0.insert(kind_key(TRASH, &key), None);
                 (PieceState::Staged, trash.held_until_ms)
             }
-            None => (PieceState::Staged, self.early.as_mut().and_then(|e| e.remove(&key)).map_or(0, |e| e.0)),
+            None => (
+                PieceState::Staged,
+                self.early
+                    .as_mut()
+                    .and_then(|e| e.remove(&key))
+                    .map_or(0, |e| e.0),
+            ),
         };
         let row_version = header.shard.map_or(0, |_| header.row_version);
-        let located =
-            PieceLocation { position, length, slot: header.slot, shard: header.shard, row_version, state };
+        let located = PieceLocation {
+            position,
+            length,
+            slot: header.slot,
+            shard: header.shard,
+            row_version,
+            state,
+        };
         self.count(&located);
-        self.put(batch, &key, IndexEntry { located, held_until_ms: mark.max(header.upload.started_ms()) });
+        self.put(
+            batch,
+            &key,
+            IndexEntry {
+                located,
+                held_until_ms: mark.max(header.upload.started_ms()),
+            },
+        );
         Ok(true)
     }
 
@@ -271,7 +322,9 @@ impl Index {
         key: &PoolChunk,
     ) -> Result<bool, StoreError> {
         let held = self.held(batch, key)?;
-        let Some(mut held) = held.filter(|h| h.located.state != PieceState::Trash) else { return Ok(false) };
+        let Some(mut held) = held.filter(|h| h.located.state != PieceState::Trash) else {
+            return Ok(false);
+        };
         if held.located.state != PieceState::Live {
             held.located.state = PieceState::Live;
             self.put(batch, key, held);
@@ -288,7 +341,9 @@ impl Index {
         batch: &mut IndexBatch,
         key: &PoolChunk,
     ) -> Result<Option<Position>, StoreError> {
-        let Some(mut held) = self.held(batch, key)? else { return Ok(None) };
+        let Some(mut held) = self.held(batch, key)? else {
+            return Ok(None);
+        };
         match held.located.state {
             PieceState::Trash => return Ok(None),
             _ if held.held_until_ms < self.fenced_before_ms => {
@@ -329,7 +384,9 @@ impl Index {
         {
             early.remove(key);
         }
-        let Some(held) = self.held(batch, key)? else { return Ok(()) };
+        let Some(held) = self.held(batch, key)? else {
+            return Ok(());
+        };
         if held.located.position > up_to {
             return Ok(());
         }
@@ -343,14 +400,19 @@ impl Index {
     }
 
     pub(crate) fn set_feed(&self, batch: &mut IndexBatch, position: u64, epoch: u64) {
-        batch.0.insert(FEED_KEY.to_vec(), Some(encode_pair(position, epoch)));
+        batch
+            .0
+            .insert(FEED_KEY.to_vec(), Some(encode_pair(position, epoch)));
     }
 
     /// Advances the upload fence: uploads that started before `before_ms` can never commit. The fence never
     /// moves back.
     pub(crate) fn set_fence(&mut self, batch: &mut IndexBatch, before_ms: u64) {
         self.fenced_before_ms = self.fenced_before_ms.max(before_ms);
-        batch.0.insert(FENCE_KEY.to_vec(), Some(encode_pair(self.fenced_before_ms, 0)));
+        batch.0.insert(
+            FENCE_KEY.to_vec(),
+            Some(encode_pair(self.fenced_before_ms, 0)),
+        );
     }
 
     /// Sets or clears the flag that unidentified data was lost and the metadata nodes have not been told yet.
@@ -381,7 +443,10 @@ impl Index {
 
     fn put(&self, batch: &mut IndexBatch, key: &PoolChunk, held: IndexEntry) {
         let state = held.located.state;
-        batch.0.insert(kind_key(STAGED, key), (state == PieceState::Staged).then(Vec::new));
+        batch.0.insert(
+            kind_key(STAGED, key),
+            (state == PieceState::Staged).then(Vec::new),
+        );
         if state == PieceState::Trash {
             batch.0.insert(kind_key(TRASH, key), Some(Vec::new()));
         }

@@ -171,13 +171,19 @@ impl IndexWriter {
     ///
     /// After the first error or panic, every later batch fails too. Otherwise a later batch could advance the
     /// index position past the lost one.
-    fn take_guarded(&mut self, works: Vec<IndexOp>, replies: &mut Replies) -> Result<(), StoreError> {
+    fn take_guarded(
+        &mut self,
+        works: Vec<IndexOp>,
+        replies: &mut Replies,
+    ) -> Result<(), StoreError> {
         if self.stats.failed() {
-            return Err(StoreError("the index is unusable after an earlier failure".into()));
+            return Err(StoreError(
+                "the index is unusable after an earlier failure".into(),
+            ));
         }
         let taking = std::panic::AssertUnwindSafe(|| self.take(works, replies));
-        let outcome =
-            std::panic::catch_unwind(taking).unwrap_or_else(|_| Err(StoreError("the index panicked".into())));
+        let outcome = std::panic::catch_unwind(taking)
+            .unwrap_or_else(|_| Err(StoreError("the index panicked".into())));
         if let Err(error) = &outcome {
             tracing::error!(
                 name: "the_index_failed_it_is_built_anew_at_the_next_start",
@@ -236,7 +242,9 @@ impl IndexWriter {
             IndexOp::Tombstoned(tombstone) => {
                 index.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?
             }
-            IndexOp::TombstonesFailed(mut tombstones) => self.failed_tombstones.append(&mut tombstones),
+            IndexOp::TombstonesFailed(mut tombstones) => {
+                self.failed_tombstones.append(&mut tombstones)
+            }
             IndexOp::Rotten(key, position) => self.discard(&key, position)?,
             IndexOp::BeginMoves(pieces, reply) => {
                 let answers = self.begin_moves(&pieces)?;
@@ -279,7 +287,9 @@ impl IndexWriter {
                 Ok(())
             }
             FeedItem::Deleted(chunk) => self.release(chunk),
-            FeedItem::Released { pool, pg, pg_bits, .. } => self.release_group(*pool, *pg, *pg_bits),
+            FeedItem::Released {
+                pool, pg, pg_bits, ..
+            } => self.release_group(*pool, *pg, *pg_bits),
             FeedItem::Fenced { before_ms } => {
                 self.index.set_fence(&mut self.batch, *before_ms);
                 Ok(())
@@ -292,13 +302,18 @@ impl IndexWriter {
     fn report_replaced(&self, key: &PoolChunk) -> Result<(), StoreError> {
         if let Some(held) = self.index.held(&self.batch, key)? {
             let (slot, digest) = (held.located.slot, held.located.digest(key));
-            self.stats.add_doubted(DoubtedPiece { key: *key, slot, digest });
+            self.stats.add_doubted(DoubtedPiece {
+                key: *key,
+                slot,
+                digest,
+            });
         }
         Ok(())
     }
 
     fn reconcile(&mut self, asked: &[PoolChunk], known: &PiecesKnown) -> Result<(), StoreError> {
-        self.index.set_fence(&mut self.batch, known.fenced_before_ms);
+        self.index
+            .set_fence(&mut self.batch, known.fenced_before_ms);
         let committed: std::collections::HashSet<&PoolChunk> = known.committed.iter().collect();
         for key in asked {
             if committed.contains(key) {
@@ -321,11 +336,16 @@ impl IndexWriter {
     /// retention timestamp are kept.
     fn release_group(&mut self, pool: PoolId, pg: PgId, bits: u8) -> Result<(), StoreError> {
         let (low, high) = pg.range(bits);
-        let mut keys: BTreeSet<PoolChunk> =
-            self.index.changed_between(&self.batch, pool, (low, high)).collect();
+        let mut keys: BTreeSet<PoolChunk> = self
+            .index
+            .changed_between(&self.batch, pool, (low, high))
+            .collect();
         let mut after = None;
         loop {
-            let page = self.index.reader().pieces_between(pool, (low, high), after.as_ref(), BATCH)?;
+            let page =
+                self.index
+                    .reader()
+                    .pieces_between(pool, (low, high), after.as_ref(), BATCH)?;
             after = page.last().copied().filter(|_| page.len() == BATCH);
             keys.extend(page);
             if after.is_none() {
@@ -362,8 +382,9 @@ impl IndexWriter {
         let mut answers = Vec::with_capacity(pieces.len());
         for (key, position) in pieces {
             let held = self.index.held(&self.batch, key)?;
-            let there =
-                held.is_some_and(|h| h.located.position == *position && h.located.state != PieceState::Trash);
+            let there = held.is_some_and(|h| {
+                h.located.position == *position && h.located.state != PieceState::Trash
+            });
             if there {
                 self.moving.insert(*key, false);
             }
@@ -375,17 +396,23 @@ impl IndexWriter {
     fn end_move(&mut self, done: &Move) -> Result<(), StoreError> {
         let is_dead = self.moving.remove(&done.key).unwrap_or(false);
         if let Some(to) = done.to {
-            self.index.moved(&mut self.batch, &done.key, done.from, to)?;
+            self.index
+                .moved(&mut self.batch, &done.key, done.from, to)?;
         }
         if is_dead {
             let copied = done.to.unwrap_or(done.from);
             // If the piece was stored again during the move, the tombstone must cover only the old record.
             let up_to = match self.index.held(&self.batch, &done.key)? {
-                Some(held) if held.located.state == PieceState::Trash => held.located.position.max(copied),
+                Some(held) if held.located.state == PieceState::Trash => {
+                    held.located.position.max(copied)
+                }
                 Some(_) => done.from,
                 None => copied,
             };
-            self.tombstones.push(Tombstone { key: done.key, up_to });
+            self.tombstones.push(Tombstone {
+                key: done.key,
+                up_to,
+            });
         }
         Ok(())
     }
@@ -395,7 +422,10 @@ impl IndexWriter {
         let left = self.index.reader().trash(usize::MAX).unwrap_or_default();
         for key in left {
             if let Ok(Some(held)) = self.index.held(&self.batch, &key) {
-                self.tombstones.push(Tombstone { key, up_to: held.located.position });
+                self.tombstones.push(Tombstone {
+                    key,
+                    up_to: held.located.position,
+                });
             }
         }
         self.write_tombstones();
@@ -406,13 +436,19 @@ impl IndexWriter {
     fn write_tombstones(&mut self) {
         for chunk in self.tombstones.chunks(BATCH) {
             let tombstones = chunk.to_vec();
-            let record =
-                |t: &Tombstone| Record { kind: KIND_TOMBSTONE, meta: t.encode(), ..Record::default() };
+            let record = |t: &Tombstone| Record {
+                kind: KIND_TOMBSTONE,
+                meta: t.encode(),
+                ..Record::default()
+            };
             let records = tombstones.iter().map(record).collect();
             let work = self.work.clone();
-            self.journal.append_maintenance(records, move |outcome: Result<Vec<Position>, AppendError>| {
-                match outcome {
-                    Ok(_) => tombstones.into_iter().for_each(|t| drop(work.send(IndexOp::Tombstoned(t)))),
+            self.journal.append_maintenance(
+                records,
+                move |outcome: Result<Vec<Position>, AppendError>| match outcome {
+                    Ok(_) => tombstones
+                        .into_iter()
+                        .for_each(|t| drop(work.send(IndexOp::Tombstoned(t)))),
                     Err(error) => {
                         tracing::warn!(
                             name: "tombstones_could_not_be_written_they_are_tried_again",
@@ -421,8 +457,8 @@ impl IndexWriter {
                         );
                         let _ = work.send(IndexOp::TombstonesFailed(tombstones));
                     }
-                }
-            });
+                },
+            );
         }
         self.tombstones.clear();
     }

@@ -47,7 +47,10 @@ impl KnownFolders {
         let folder = identity.to_path_buf();
         let bytes = match std::fs::read(folder.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(Self { folder, disks: BTreeMap::new() });
+                return Ok(Self {
+                    folder,
+                    disks: BTreeMap::new(),
+                });
             }
             read => read?,
         };
@@ -71,12 +74,18 @@ impl KnownFolders {
 
     /// Records that a disk is in its directory, and writes the file durably if that is a change.
     pub(crate) fn record(&mut self, disk: &DiskConfig, incarnation: Incarnation) -> io::Result<()> {
-        let place = KnownFolder { name: disk.name.to_string(), incarnation };
+        let place = KnownFolder {
+            name: disk.name.to_string(),
+            incarnation,
+        };
         if self.of(disk) == Some(&place) {
             return Ok(());
         }
         self.disks.insert(disk.path.clone(), place);
-        let on_disk = OnDisk { version: VERSION, disks: self.disks.clone() };
+        let on_disk = OnDisk {
+            version: VERSION,
+            disks: self.disks.clone(),
+        };
         let mut text = serde_json::to_vec_pretty(&on_disk)?;
         text.push(b'\n');
         write_durably(&self.folder, FILE, &text, 0o600)
@@ -95,7 +104,12 @@ mod tests {
 
     fn disk(path: &Path) -> DiskConfig {
         let name = "d1".parse().unwrap();
-        DiskConfig { name, path: path.to_path_buf(), max_bytes: 1 << 30, weight: 100 }
+        DiskConfig {
+            name,
+            path: path.to_path_buf(),
+            max_bytes: 1 << 30,
+            weight: 100,
+        }
     }
 
     #[test]
@@ -107,7 +121,10 @@ mod tests {
         places.record(&here, Incarnation([1; 16])).unwrap();
         places.record(&here, Incarnation([2; 16])).unwrap();
         let again = KnownFolders::load(folder.path()).unwrap();
-        assert_eq!(again.of(&here).map(|place| place.incarnation), Some(Incarnation([2; 16])));
+        assert_eq!(
+            again.of(&here).map(|place| place.incarnation),
+            Some(Incarnation([2; 16]))
+        );
         assert_eq!(again.of(&there), None);
         std::fs::write(folder.path().join(FILE), "{").unwrap();
         assert!(KnownFolders::load(folder.path()).is_err());

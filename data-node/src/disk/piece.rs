@@ -39,7 +39,10 @@ pub(crate) struct PieceHeader {
 
 impl PieceHeader {
     pub(crate) fn key(&self) -> PoolChunk {
-        PoolChunk { pool: self.pool, chunk: self.chunk }
+        PoolChunk {
+            pool: self.pool,
+            chunk: self.chunk,
+        }
     }
 
     /// Returns the expected digest of the piece's data.
@@ -54,7 +57,11 @@ impl PieceHeader {
         out.push(self.slot);
         out.extend_from_slice(&self.upload.0);
         out.extend_from_slice(&self.row_version.to_le_bytes());
-        if let Some(Shard { digest, chunk_length }) = self.shard {
+        if let Some(Shard {
+            digest,
+            chunk_length,
+        }) = self.shard
+        {
             out.extend_from_slice(&digest);
             out.extend_from_slice(&chunk_length.to_le_bytes());
         }
@@ -71,7 +78,10 @@ impl PieceHeader {
             [] => None,
             _ => {
                 let (digest, length) = rest.split_first_chunk::<32>()?;
-                Some(Shard { digest: *digest, chunk_length: u32::from_le_bytes(length.try_into().ok()?) })
+                Some(Shard {
+                    digest: *digest,
+                    chunk_length: u32::from_le_bytes(length.try_into().ok()?),
+                })
             }
         };
         Some(Self {
@@ -108,8 +118,14 @@ impl Tombstone {
         let (chunk, rest) = rest.split_first_chunk::<32>()?;
         let (segment, rest) = rest.split_first_chunk::<8>()?;
         let offset: &[u8; 8] = rest.try_into().ok()?;
-        let key = PoolChunk { pool: PoolId(u16::from_le_bytes(*pool)), chunk: ChunkId(*chunk) };
-        let up_to = Position { segment: u64::from_le_bytes(*segment), offset: u64::from_le_bytes(*offset) };
+        let key = PoolChunk {
+            pool: PoolId(u16::from_le_bytes(*pool)),
+            chunk: ChunkId(*chunk),
+        };
+        let up_to = Position {
+            segment: u64::from_le_bytes(*segment),
+            offset: u64::from_le_bytes(*offset),
+        };
         Some(Self { key, up_to })
     }
 }
@@ -153,20 +169,48 @@ mod tests {
         let bytes = header.encode();
         assert_eq!((bytes.len(), header.digest()), (HEADER, [7; 32]));
         assert_eq!(PieceHeader::decode(&bytes), Some(header));
-        let shard = Shard { digest: [3; 32], chunk_length: 1 << 20 };
-        let striped = PieceHeader { shard: Some(shard), ..header };
+        let shard = Shard {
+            digest: [3; 32],
+            chunk_length: 1 << 20,
+        };
+        let striped = PieceHeader {
+            shard: Some(shard),
+            ..header
+        };
         let long = striped.encode();
-        assert_eq!((long.len(), striped.digest()), (header_length(Some(&shard)), [3; 32]));
+        assert_eq!(
+            (long.len(), striped.digest()),
+            (header_length(Some(&shard)), [3; 32])
+        );
         assert_eq!(PieceHeader::decode(&long), Some(striped));
         assert_eq!(long[..HEADER], bytes);
-        assert_eq!(Entry::decode(KIND_STAMP, &bytes), Some(Entry::Stamp(header)));
-        let up_to = Position { segment: 7, offset: 1 << 33 };
-        let tombstone = Tombstone { key: header.key(), up_to };
+        assert_eq!(
+            Entry::decode(KIND_STAMP, &bytes),
+            Some(Entry::Stamp(header))
+        );
+        let up_to = Position {
+            segment: 7,
+            offset: 1 << 33,
+        };
+        let tombstone = Tombstone {
+            key: header.key(),
+            up_to,
+        };
         let end = tombstone.encode();
-        assert_eq!(Entry::decode(KIND_TOMBSTONE, &end), Some(Entry::Tombstone(tombstone)));
-        for (kind, bytes) in [(KIND_PIECE, bytes), (KIND_COPY, long), (KIND_TOMBSTONE, end)] {
+        assert_eq!(
+            Entry::decode(KIND_TOMBSTONE, &end),
+            Some(Entry::Tombstone(tombstone))
+        );
+        for (kind, bytes) in [
+            (KIND_PIECE, bytes),
+            (KIND_COPY, long),
+            (KIND_TOMBSTONE, end),
+        ] {
             assert_eq!(Entry::decode(kind, &bytes[1..]), None);
-            assert_eq!(Entry::decode(kind, &[bytes.as_slice(), &[0]].concat()), None);
+            assert_eq!(
+                Entry::decode(kind, &[bytes.as_slice(), &[0]].concat()),
+                None
+            );
             assert_eq!(Entry::decode(99, &bytes), None);
         }
     }

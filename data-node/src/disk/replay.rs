@@ -16,7 +16,9 @@ const REPLAY_BATCH: usize = 512;
 fn affects(damage: &Damage<'_>, at: Position) -> bool {
     match *damage {
         Damage::Payload(ref found) => found.position == at,
-        Damage::Gap { segment, from, to } => segment == at.segment && (from..to).contains(&at.offset),
+        Damage::Gap { segment, from, to } => {
+            segment == at.segment && (from..to).contains(&at.offset)
+        }
         Damage::Retired(_) => false,
     }
 }
@@ -61,8 +63,8 @@ pub(super) fn replay(
     };
     let replay = |found: wmall_journal::Found<'_>| {
         let entry = Entry::decode(found.kind, found.meta);
-        let entry =
-            entry.ok_or_else(|| format!("unknown or malformed journal record of kind {}", found.kind))?;
+        let entry = entry
+            .ok_or_else(|| format!("unknown or malformed journal record of kind {}", found.kind))?;
         has_covered |= covered == Some(found.position);
         if covered.is_some_and(|c| found.position <= c) {
             return Ok(());
@@ -72,7 +74,9 @@ pub(super) fn replay(
         waiting += 1;
         if waiting >= REPLAY_BATCH && covered.is_none() {
             waiting = 0;
-            index.apply(std::mem::take(&mut batch)).map_err(|e| e.to_string())?;
+            index
+                .apply(std::mem::take(&mut batch))
+                .map_err(|e| e.to_string())?;
         }
         Ok(())
     };
@@ -83,12 +87,24 @@ pub(super) fn replay(
         tracing::error!(name: "index_ahead_of_journal", "the disk's journal has lost its last records; rebuilding the index");
         drop(journal);
         index.clear()?;
-        return self::replay(disk, Options { replay_from: None, ..options }, index, None, stats);
+        return self::replay(
+            disk,
+            Options {
+                replay_from: None,
+                ..options
+            },
+            index,
+            None,
+            stats,
+        );
     }
     for (key, position) in corrupt {
         stats.add_corrupt(key);
         // The piece becomes trash; the index writer appends its tombstone at startup.
-        if let Some(held) = index.held(&batch, &key)?.filter(|h| h.located.position == position) {
+        if let Some(held) = index
+            .held(&batch, &key)?
+            .filter(|h| h.located.position == position)
+        {
             index.discard(&mut batch, &key, held)?;
         }
     }
@@ -96,8 +112,14 @@ pub(super) fn replay(
         index.set_lost(&mut batch, true);
     }
     // A segment may have been deleted without the index recording it.
-    let gone: Vec<u64> = index.live_bytes.keys().copied().filter(|s| !there.contains(s)).collect();
-    gone.into_iter().for_each(|segment| index.forget_segment(&mut batch, segment));
+    let gone: Vec<u64> = index
+        .live_bytes
+        .keys()
+        .copied()
+        .filter(|s| !there.contains(s))
+        .collect();
+    gone.into_iter()
+        .for_each(|segment| index.forget_segment(&mut batch, segment));
     index.apply(batch)?;
     index.replayed();
     if covered.is_none() {

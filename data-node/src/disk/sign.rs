@@ -38,12 +38,19 @@ pub(super) struct DiskSigner {
 impl DiskSigner {
     pub(super) fn new(cluster: ClusterId, superblock: &Superblock) -> Self {
         let (incarnation, key) = (superblock.incarnation, superblock.key);
-        Self { cluster, incarnation, key, id: AtomicU64::new(NO_ID) }
+        Self {
+            cluster,
+            incarnation,
+            key,
+            id: AtomicU64::new(NO_ID),
+        }
     }
 
     /// Returns the disk's id, or `None` until the disk is registered.
     pub(super) fn id(&self) -> Option<DiskId> {
-        u32::try_from(self.id.load(Ordering::Acquire)).ok().map(DiskId)
+        u32::try_from(self.id.load(Ordering::Acquire))
+            .ok()
+            .map(DiskId)
     }
 
     pub(super) fn set_id(&self, id: DiskId) {
@@ -66,7 +73,11 @@ impl DiskSigner {
     }
 
     /// Signs a receipt for a piece. The piece must be durable and verified.
-    pub(super) fn promise(&self, header: &PieceHeader, length: u32) -> Result<SignedReceipt, RpcError> {
+    pub(super) fn promise(
+        &self,
+        header: &PieceHeader,
+        length: u32,
+    ) -> Result<SignedReceipt, RpcError> {
         Ok(self.receipt(header, length)?.sign(&self.cluster, &self.key))
     }
 
@@ -79,22 +90,31 @@ impl DiskSigner {
         for one in due {
             let is_copy = |due: &DueReceipt| due.header.shard.is_none();
             match batches.last_mut() {
-                Some(batch) if batch.len() < MAX_BATCH && is_copy(&one) && batch.iter().all(is_copy) => {
+                Some(batch)
+                    if batch.len() < MAX_BATCH && is_copy(&one) && batch.iter().all(is_copy) =>
+                {
                     batch.push(one);
                 }
                 _ => batches.push(vec![one]),
             }
         }
         for batch in batches {
-            let receipts: Result<Vec<Receipt>, RpcError> =
-                batch.iter().map(|due| self.receipt(&due.header, due.length)).collect();
+            let receipts: Result<Vec<Receipt>, RpcError> = batch
+                .iter()
+                .map(|due| self.receipt(&due.header, due.length))
+                .collect();
             match receipts {
                 // Ignore send errors: the caller has stopped waiting.
                 Ok(receipts) => {
                     let signed = sign_together(&receipts, &self.cluster, &self.key);
-                    batch.into_iter().zip(signed).for_each(|(due, s)| drop(due.sender.send(Ok(Some(s)))));
+                    batch
+                        .into_iter()
+                        .zip(signed)
+                        .for_each(|(due, s)| drop(due.sender.send(Ok(Some(s)))));
                 }
-                Err(error) => batch.into_iter().for_each(|due| drop(due.sender.send(Err(error.clone())))),
+                Err(error) => batch
+                    .into_iter()
+                    .for_each(|due| drop(due.sender.send(Err(error.clone())))),
             }
         }
     }
@@ -110,7 +130,15 @@ impl DiskSigner {
     ) -> Option<SignedAttestation> {
         let (disk, incarnation) = (self.id()?, self.incarnation);
         let (pool, chunk) = (key.pool, key.chunk);
-        let attestation = Attestation { disk, incarnation, nonce, pool, chunk, slot, length };
+        let attestation = Attestation {
+            disk,
+            incarnation,
+            nonce,
+            pool,
+            chunk,
+            slot,
+            length,
+        };
         Some(attestation.sign(&self.cluster, &self.key))
     }
 }

@@ -17,7 +17,8 @@ pub(super) fn count(folder: &Path) -> io::Result<u64> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         // Treat an unreadable counter as zero. The metadata nodes supply the correct value at registration.
         Err(error)
-            if error.kind() == io::ErrorKind::InvalidData || IoFault::of(&error) == IoFault::Medium =>
+            if error.kind() == io::ErrorKind::InvalidData
+                || IoFault::of(&error) == IoFault::Medium =>
         {
             0
         }
@@ -40,7 +41,10 @@ mod tests {
     #[test]
     fn each_start_counts_and_goes_on_from_what_was_set() {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!((count(folder.path()).unwrap(), count(folder.path()).unwrap()), (1, 2));
+        assert_eq!(
+            (count(folder.path()).unwrap(), count(folder.path()).unwrap()),
+            (1, 2)
+        );
         set(folder.path(), 70).unwrap();
         assert_eq!(count(folder.path()).unwrap(), 71);
         for junk in [&b"junk"[..], b"\xff\xfe"] {

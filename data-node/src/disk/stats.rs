@@ -62,13 +62,17 @@ impl DiskStats {
         self.pieces.store(index.counts.pieces, Ordering::Relaxed);
         self.bytes.store(index.counts.bytes, Ordering::Relaxed);
         *lock(&self.end) = index.end;
-        self.fenced_before_ms.store(index.fenced_before_ms, Ordering::Relaxed);
+        self.fenced_before_ms
+            .store(index.fenced_before_ms, Ordering::Relaxed);
         lock(&self.live_bytes).clone_from(&index.live_bytes);
     }
 
     pub(super) fn counts(&self) -> Counts {
         let load = |n: &AtomicU64| n.load(Ordering::Relaxed);
-        Counts { pieces: load(&self.pieces), bytes: load(&self.bytes) }
+        Counts {
+            pieces: load(&self.pieces),
+            bytes: load(&self.bytes),
+        }
     }
 
     pub(super) fn end(&self) -> (u64, u64) {
@@ -168,7 +172,9 @@ impl DiskStats {
 
     /// Removes and returns the missing pieces that callers requested, without duplicates.
     pub(super) fn take_asked(&self) -> Vec<PoolChunk> {
-        std::mem::take(&mut *lock(&self.asked)).into_keys().collect()
+        std::mem::take(&mut *lock(&self.asked))
+            .into_keys()
+            .collect()
     }
 }
 
@@ -178,23 +184,38 @@ mod tests {
     use wmall_proto::{ChunkId, PoolId};
 
     fn key(n: u32) -> PoolChunk {
-        PoolChunk { pool: PoolId(1), chunk: ChunkId::of(&n.to_le_bytes()) }
+        PoolChunk {
+            pool: PoolId(1),
+            chunk: ChunkId::of(&n.to_le_bytes()),
+        }
     }
 
     #[test]
     fn requested_piece_reports_are_bounded_and_never_flag_data_loss() {
-        let (stats, name) = (DiskStats::default(), |n: u32| NodeName::new(format!("user-{n}")).unwrap());
+        let (stats, name) = (DiskStats::default(), |n: u32| {
+            NodeName::new(format!("user-{n}")).unwrap()
+        });
         (0..1000).for_each(|n| stats.add_asked(key(n), &name(0)));
         stats.add_asked(key(5000), &name(1));
-        assert_eq!(stats.take_asked().len(), MAX_ASKED_BY_ONE + 1, "one caller has its share");
+        assert_eq!(
+            stats.take_asked().len(),
+            MAX_ASKED_BY_ONE + 1,
+            "one caller has its share"
+        );
         for caller in 0..100 {
             (0..100).for_each(|n| stats.add_asked(key(caller * 100 + n), &name(caller)));
         }
         assert_eq!(stats.take_asked().len(), MAX_ASKED);
-        assert!(!stats.lost() && stats.take_asked().is_empty(), "no groups are looked through for it");
+        assert!(
+            !stats.lost() && stats.take_asked().is_empty(),
+            "no groups are looked through for it"
+        );
         stats.add_asked(key(7), &name(1));
         stats.add_asked(key(7), &name(2));
-        assert_eq!((stats.take_asked(), stats.take_corrupt(9)), (vec![key(7)], vec![]));
+        assert_eq!(
+            (stats.take_asked(), stats.take_corrupt(9)),
+            (vec![key(7)], vec![])
+        );
     }
 
     #[test]

@@ -123,7 +123,10 @@ pub(crate) fn open_files(config: &DiskConfig) -> u64 {
     const EXTRA_FILES: u64 = 32;
     const MAX_OPEN_TABLES: u64 = 256;
     let can_have = volume::size(&config.path).unwrap_or(u64::MAX);
-    let segments = config.max_bytes.min(can_have).div_ceil(segment_size(config));
+    let segments = config
+        .max_bytes
+        .min(can_have)
+        .div_ceil(segment_size(config));
     segments + segments.min(MAX_OPEN_TABLES) + EXTRA_FILES
 }
 
@@ -135,23 +138,43 @@ impl DiskStore {
         let (index, replay_from) = Index::open(&config.path.join("index"))?;
         // Compacting the index writes new tables before it deletes the old ones.
         let for_index = (config.max_bytes >> 10).min(256 << 20);
-        let disk =
-            RealDisk::open(config.path.join("segments"))?.keeping_free(RESERVED_FREE_BYTES + for_index);
+        let disk = RealDisk::open(config.path.join("segments"))?
+            .keeping_free(RESERVED_FREE_BYTES + for_index);
         #[cfg(feature = "testing")]
         let disk = crate::injected::InjectedDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
         let segment_bytes = segment_size(config);
         let nonce = |_| wmall_runtime::random::bytes();
-        let parts = DiskParts { superblock, cluster, disk, index, replay_from, segment_bytes, nonce };
+        let parts = DiskParts {
+            superblock,
+            cluster,
+            disk,
+            index,
+            replay_from,
+            segment_bytes,
+            nonce,
+        };
         let mut store = Self::assemble(config, parts)?;
         store._lock = Some(lock);
         store.starts = AtomicU64::new(starts::count(&config.path)?);
-        store.start_compactor(Ballast::new(config.path.clone(), segment_bytes, RESERVED_FREE_BYTES / 2))?;
+        store.start_compactor(Ballast::new(
+            config.path.clone(),
+            segment_bytes,
+            RESERVED_FREE_BYTES / 2,
+        ))?;
         Ok(store)
     }
 
     fn assemble(config: &DiskConfig, parts: DiskParts) -> Result<Self, DiskError> {
-        let DiskParts { superblock, cluster, disk, mut index, replay_from, segment_bytes, nonce } = parts;
+        let DiskParts {
+            superblock,
+            cluster,
+            disk,
+            mut index,
+            replay_from,
+            segment_bytes,
+            nonce,
+        } = parts;
         let options = Options {
             identity: superblock.incarnation.0,
             nonce,
@@ -169,8 +192,13 @@ impl DiskStore {
         stats.set_lost(reader.lost()?);
         let (work, queue) = mpsc::channel();
         let signer = Arc::new(DiskSigner::new(cluster, &superblock));
-        let index_writer =
-            IndexWriter::new(index, journal.clone(), stats.clone(), signer.clone(), work.clone());
+        let index_writer = IndexWriter::new(
+            index,
+            journal.clone(),
+            stats.clone(),
+            signer.clone(),
+            work.clone(),
+        );
         let index_writer = std::thread::Builder::new()
             .name(format!("index-{}", config.name))
             .spawn(move || index_writer.run(&queue))?;
@@ -201,7 +229,10 @@ impl DiskStore {
             work: self.work.clone(),
             ballast,
             name: self.name.clone(),
-            room: self.config.max_bytes.saturating_sub(segment_size(&self.config)),
+            room: self
+                .config
+                .max_bytes
+                .saturating_sub(segment_size(&self.config)),
             unprofitable: Unprofitable::default(),
             given_up: Vec::new(),
             first: None,
@@ -271,7 +302,10 @@ impl DiskStore {
     /// disk hangs.
     pub(crate) fn on_file_system(&self) -> OnFileSystem {
         let path = &self.config.path;
-        OnFileSystem { ballast_bytes: ballast::held_in(path), file_system: volume::of(path).ok() }
+        OnFileSystem {
+            ballast_bytes: ballast::held_in(path),
+            file_system: volume::of(path).ok(),
+        }
     }
 
     /// Passes an index result through. On error, marks the disk as failed and the index for rebuilding at the
@@ -316,7 +350,8 @@ impl DiskStore {
     /// Returns whether the disk has applied the commit feed up to `index`, and no full reconciliation scan is
     /// in progress.
     pub(crate) fn is_caught_up_to(&self, index: u64) -> bool {
-        !self.stats.walking() && matches!(self.reader.feed(), Ok(Some((position, _))) if position >= index)
+        !self.stats.walking()
+            && matches!(self.reader.feed(), Ok(Some((position, _))) if position >= index)
     }
 
     /// Records whether a full reconciliation scan is in progress.

@@ -45,7 +45,9 @@ pub enum FormatError {
     #[error("cannot format {0}: the directory is not empty; nothing was changed")]
     NotEmpty(String),
     /// The superblock is damaged or has an unsupported version.
-    #[error("{path} is damaged: {why}; restore the file, or wipe the disk and let the cluster backfill it")]
+    #[error(
+        "{path} is damaged: {why}; restore the file, or wipe the disk and let the cluster backfill it"
+    )]
     Damaged {
         /// Path of the superblock file.
         path: String,
@@ -66,7 +68,11 @@ impl FormatError {
     /// Builds the error for a directory whose disk has disappeared.
     pub(crate) fn absent(disk: &DiskConfig, before: &KnownFolder) -> Self {
         let (name, path) = (disk.name.clone(), disk.path.display().to_string());
-        Self::Absent { name, path, disk: before.to_string() }
+        Self::Absent {
+            name,
+            path,
+            disk: before.to_string(),
+        }
     }
 }
 
@@ -92,7 +98,10 @@ struct OnDisk {
 impl OnDisk {
     fn check(incarnation: &Incarnation, seed: &[u8; 32]) -> String {
         let mut hasher = blake3::Hasher::new();
-        hasher.update(b"wmall.disk.v1").update(&incarnation.0).update(seed);
+        hasher
+            .update(b"wmall.disk.v1")
+            .update(&incarnation.0)
+            .update(seed);
         to_hex(&hasher.finalize().as_bytes()[..16])
     }
 }
@@ -106,11 +115,16 @@ impl Superblock {
     /// Formats an empty directory, durably. The directory may contain `lost+found`, a copy of the cluster
     /// map, and the remains of an interrupted format.
     pub fn format(folder: &Path) -> Result<Self, FormatError> {
-        let failed = |source| FormatError::Io { path: folder.display().to_string(), source };
+        let failed = |source| FormatError::Io {
+            path: folder.display().to_string(),
+            source,
+        };
         fs::create_dir_all(folder).map_err(failed)?;
         let ours = |e: &fs::DirEntry| {
-            let named =
-                e.file_name() == UNFINISHED || topology_file::FILES.iter().any(|file| e.file_name() == *file);
+            let named = e.file_name() == UNFINISHED
+                || topology_file::FILES
+                    .iter()
+                    .any(|file| e.file_name() == *file);
             named && e.file_type().is_ok_and(|t| t.is_file())
         };
         let foreign = |e: &fs::DirEntry| e.file_name() != "lost+found" && !ours(e);
@@ -121,11 +135,19 @@ impl Superblock {
         let incarnation = Incarnation(wmall_runtime::random::bytes());
         let seed: [u8; 32] = wmall_runtime::random::bytes();
         let check = OnDisk::check(&incarnation, &seed);
-        let on_disk = OnDisk { version: VERSION, incarnation, signing_key: to_hex(&seed), check };
+        let on_disk = OnDisk {
+            version: VERSION,
+            incarnation,
+            signing_key: to_hex(&seed),
+            check,
+        };
         let mut text = serde_json::to_vec_pretty(&on_disk).map_err(|e| failed(e.into()))?;
         text.push(b'\n');
         write_durably(folder, FILE, &text, 0o600).map_err(failed)?;
-        Ok(Self { incarnation, key: SigningKey::from(seed) })
+        Ok(Self {
+            incarnation,
+            key: SigningKey::from(seed),
+        })
     }
 
     /// Reads and validates the superblock in a directory.
@@ -137,9 +159,17 @@ impl Superblock {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(FormatError::NotFormatted(folder.display().to_string()));
             }
-            Err(source) => return Err(FormatError::Io { path: shown, source }),
+            Err(source) => {
+                return Err(FormatError::Io {
+                    path: shown,
+                    source,
+                });
+            }
         };
-        let damaged = |why: String| FormatError::Damaged { path: shown.clone(), why };
+        let damaged = |why: String| FormatError::Damaged {
+            path: shown.clone(),
+            why,
+        };
         let on_disk: OnDisk = serde_json::from_slice(&text).map_err(|e| damaged(e.to_string()))?;
         if on_disk.version > VERSION {
             let found = on_disk.version;
@@ -150,14 +180,20 @@ impl Superblock {
             )));
         }
         if on_disk.version < VERSION {
-            return Err(damaged(format!("format version {} is no longer supported", on_disk.version)));
+            return Err(damaged(format!(
+                "format version {} is no longer supported",
+                on_disk.version
+            )));
         }
-        let seed: [u8; 32] =
-            parse_hex(&on_disk.signing_key).ok_or_else(|| damaged("the signing key is malformed".into()))?;
+        let seed: [u8; 32] = parse_hex(&on_disk.signing_key)
+            .ok_or_else(|| damaged("the signing key is malformed".into()))?;
         if on_disk.check != OnDisk::check(&on_disk.incarnation, &seed) {
             return Err(damaged("its checksum does not match".into()));
         }
-        Ok(Self { incarnation: on_disk.incarnation, key: SigningKey::from(seed) })
+        Ok(Self {
+            incarnation: on_disk.incarnation,
+            key: SigningKey::from(seed),
+        })
     }
 }
 
@@ -171,15 +207,27 @@ mod tests {
         fs::create_dir(folder.path().join("lost+found")).unwrap();
         for left in ["", "{\"version\":1,\"incarn"] {
             fs::write(folder.path().join(UNFINISHED), left).unwrap();
-            assert!(matches!(Superblock::load(folder.path()), Err(FormatError::NotFormatted(_))));
+            assert!(matches!(
+                Superblock::load(folder.path()),
+                Err(FormatError::NotFormatted(_))
+            ));
             let made = Superblock::format(folder.path()).unwrap();
-            assert_eq!(Superblock::load(folder.path()).unwrap().incarnation, made.incarnation);
-            assert!(matches!(Superblock::format(folder.path()), Err(FormatError::NotEmpty(_))));
+            assert_eq!(
+                Superblock::load(folder.path()).unwrap().incarnation,
+                made.incarnation
+            );
+            assert!(matches!(
+                Superblock::format(folder.path()),
+                Err(FormatError::NotEmpty(_))
+            ));
             fs::remove_file(folder.path().join(FILE)).unwrap();
         }
         fs::write(folder.path().join(UNFINISHED), "").unwrap();
         fs::write(folder.path().join("thesis.txt"), "mine").unwrap();
-        assert!(matches!(Superblock::format(folder.path()), Err(FormatError::NotEmpty(_))));
+        assert!(matches!(
+            Superblock::format(folder.path()),
+            Err(FormatError::NotEmpty(_))
+        ));
         // A leftover copy of the cluster map in an empty mount point does not prevent formatting.
         let mount_point = tempfile::tempdir().unwrap();
         for file in topology_file::FILES {
@@ -189,6 +237,9 @@ mod tests {
         // A directory with the temporary file's name counts as foreign content.
         let foreign = tempfile::tempdir().unwrap();
         fs::create_dir(foreign.path().join(UNFINISHED)).unwrap();
-        assert!(matches!(Superblock::format(foreign.path()), Err(FormatError::NotEmpty(_))));
+        assert!(matches!(
+            Superblock::format(foreign.path()),
+            Err(FormatError::NotEmpty(_))
+        ));
     }
 }

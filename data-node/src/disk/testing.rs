@@ -30,23 +30,44 @@ fn options() -> Options {
 
 fn header(n: u8, upload: u64) -> PieceHeader {
     let (pool, chunk) = (PoolId(1), ChunkId::of(&[n; 200]));
-    PieceHeader { pool, chunk, slot: 1, upload: UploadId::new(upload, [n; 10]), row_version: 1, shard: None }
+    PieceHeader {
+        pool,
+        chunk,
+        slot: 1,
+        upload: UploadId::new(upload, [n; 10]),
+        row_version: 1,
+        shard: None,
+    }
 }
 
 fn record(kind: u8, meta: Vec<u8>, payload: Vec<u8>) -> Record {
-    Record { kind, meta, payload: vec![payload.into()], ..Record::default() }
+    Record {
+        kind,
+        meta,
+        payload: vec![payload.into()],
+        ..Record::default()
+    }
 }
 
 /// Returns a simulated disk with some pieces, a stamp, a compaction copy and a tombstone.
 fn written() -> Arc<SimDisk> {
     let disk = Arc::new(SimDisk::new());
-    let Ok(journal) = Journal::open(disk.clone(), options(), |_| Ok(())) else { return disk };
-    let mut records: Vec<Record> =
-        (0..8).map(|n| record(KIND_PIECE, header(n, 1).encode(), vec![n; 200])).collect();
+    let Ok(journal) = Journal::open(disk.clone(), options(), |_| Ok(())) else {
+        return disk;
+    };
+    let mut records: Vec<Record> = (0..8)
+        .map(|n| record(KIND_PIECE, header(n, 1).encode(), vec![n; 200]))
+        .collect();
     records.push(record(KIND_STAMP, header(2, 2).encode(), Vec::new()));
     records.push(record(KIND_COPY, header(3, 1).encode(), vec![3; 200]));
-    let up_to = wmall_journal::Position { segment: 0, offset: 600 };
-    let tombstone = Tombstone { key: header(1, 1).key(), up_to };
+    let up_to = wmall_journal::Position {
+        segment: 0,
+        offset: 600,
+    };
+    let tombstone = Tombstone {
+        key: header(1, 1).key(),
+        up_to,
+    };
     records.push(record(KIND_TOMBSTONE, tombstone.encode(), Vec::new()));
     for record in records {
         let _ = journal.append_and_wait(vec![record]);
@@ -61,7 +82,9 @@ fn started(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     drop(journal);
     let reader = index.reader();
     let pieces = reader.pieces(None, usize::MAX).unwrap_or_default();
-    let shown = pieces.iter().map(|key| format!("{key:?} {:?}", reader.held(key).ok().flatten()));
+    let shown = pieces
+        .iter()
+        .map(|key| format!("{key:?} {:?}", reader.held(key).ok().flatten()));
     Some(shown.collect())
 }
 
@@ -72,14 +95,20 @@ pub fn scan_any_segment(at: u16, junk: &[u8]) {
     let at = u64::from(at) % SEGMENT;
     let junk = &junk[..junk.len().min((SEGMENT - at) as usize)];
     if let Ok(file) = disk.open("0000000000.seg") {
-        let _ = file.write_at(&[Bytes::copy_from_slice(junk)], at).and_then(|()| file.sync_all());
+        let _ = file
+            .write_at(&[Bytes::copy_from_slice(junk)], at)
+            .and_then(|()| file.sync_all());
     }
     let first = started(disk.clone());
     let second = started(disk);
     assert_eq!(first, second, "the second replay gave a different result");
     if junk.is_empty() {
         // Chunk 1 has a tombstone; the others are there.
-        assert_eq!(first.map(|pieces| pieces.len()), Some(7), "an undamaged segment must replay completely");
+        assert_eq!(
+            first.map(|pieces| pieces.len()),
+            Some(7),
+            "an undamaged segment must replay completely"
+        );
     } else if let Some(pieces) = first {
         // The first piece ends before this offset, so later damage must not affect it.
         const FIRST_PIECE_ENDS: u64 = 400;

@@ -13,9 +13,20 @@ use wmall_proto::{ErrorCode, RpcError};
 use crate::disk::{DiskStore, MAX_RELOCATION_RETRIES, starved};
 
 /// Builds the response to a challenge. Blocking.
-pub(crate) fn answer(disk: &Arc<DiskStore>, challenge: &Challenge) -> Result<ChallengeAnswer, RpcError> {
-    let key = PoolChunk { pool: challenge.pool, chunk: challenge.chunk };
-    let missing = || RpcError::not_found(format!("piece of chunk {} on disk {}", key.chunk, disk.name));
+pub(crate) fn answer(
+    disk: &Arc<DiskStore>,
+    challenge: &Challenge,
+) -> Result<ChallengeAnswer, RpcError> {
+    let key = PoolChunk {
+        pool: challenge.pool,
+        chunk: challenge.chunk,
+    };
+    let missing = || {
+        RpcError::not_found(format!(
+            "piece of chunk {} on disk {}",
+            key.chunk, disk.name
+        ))
+    };
     let mut before = None;
     for _ in 0..MAX_RELOCATION_RETRIES {
         let located = disk.locate(&key)?.ok_or_else(missing)?;
@@ -29,7 +40,9 @@ pub(crate) fn answer(disk: &Arc<DiskStore>, challenge: &Challenge) -> Result<Cha
         {
             return Err(starved(error));
         }
-        let good = piece.ok().filter(|piece| *blake3::hash(piece).as_bytes() == located.digest(&key));
+        let good = piece
+            .ok()
+            .filter(|piece| *blake3::hash(piece).as_bytes() == located.digest(&key));
         if let Some(piece) = good {
             let no_leaf = || {
                 RpcError::new(
@@ -38,14 +51,23 @@ pub(crate) fn answer(disk: &Arc<DiskStore>, challenge: &Challenge) -> Result<Cha
                 )
             };
             let proof = prove_slice(&piece, challenge.leaf).ok_or_else(no_leaf)?;
-            let attested = disk.attest(&key, challenge.slot, challenge.nonce)?.ok_or_else(missing)?;
-            return Ok(ChallengeAnswer { attested, piece_length: located.length, proof });
+            let attested = disk
+                .attest(&key, challenge.slot, challenge.nonce)?
+                .ok_or_else(missing)?;
+            return Ok(ChallengeAnswer {
+                attested,
+                piece_length: located.length,
+                proof,
+            });
         }
         if before == Some(located.position) {
             break;
         }
         before = Some(located.position);
     }
-    let reason = format!("disk {}: the piece of chunk {} is corrupt", disk.name, key.chunk);
+    let reason = format!(
+        "disk {}: the piece of chunk {} is corrupt",
+        disk.name, key.chunk
+    );
     Err(RpcError::new(ErrorCode::Corrupt, reason))
 }

@@ -85,7 +85,9 @@ impl Pass {
         if compared == Compared::Unready {
             return;
         }
-        let Some((group, tries)) = self.0.pop_front() else { return };
+        let Some((group, tries)) = self.0.pop_front() else {
+            return;
+        };
         if compared == Compared::NotNow && tries + 1 < MAX_TRIES {
             self.0.push_back((group, tries + 1));
         }
@@ -108,13 +110,19 @@ impl Ranges {
     }
 
     async fn compare_loop(&self, disk: &Arc<DiskStore>) {
-        self.compare_all(disk).instrument(wmall_traces::task("comparison", Some(&disk.name), None)).await;
+        self.compare_all(disk)
+            .instrument(wmall_traces::task("comparison", Some(&disk.name), None))
+            .await;
         let mut at: Option<Range> = None;
         loop {
             tokio::time::sleep(self.every).await;
-            let Some(id) = disk.id().filter(|_| !disk.usage().failed) else { continue };
+            let Some(id) = disk.id().filter(|_| !disk.usage().failed) else {
+                continue;
+            };
             let topology = self.map.get().topology;
-            let Some((range, slot)) = next_group(&topology, id, at.as_ref()) else { continue };
+            let Some((range, slot)) = next_group(&topology, id, at.as_ref()) else {
+                continue;
+            };
             at = Some(range.clone());
             if let Err(error) = self.compare(disk, (id, slot), range).await {
                 tracing::debug!(
@@ -131,7 +139,10 @@ impl Ranges {
         let _frame = Frame::enter("comparing groups");
         let id = loop {
             // Wait for a current cluster map: the one loaded from disk may be long out of date.
-            match disk.id().filter(|_| self.map.version() > 0 && disk.feed_position().is_some()) {
+            match disk
+                .id()
+                .filter(|_| self.map.version() > 0 && disk.feed_position().is_some())
+            {
                 Some(id) => break id,
                 None => tokio::time::sleep(SETTLING).await,
             }
@@ -140,14 +151,17 @@ impl Ranges {
         let (begun, groups) = (Instant::now(), pass.0.len());
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
             let asked = Instant::now();
-            let compared = self.compare(disk, (id, slot), range).await.unwrap_or_else(|error| {
-                tracing::debug!(
-                    name: "a_group_was_not_compared",
-                    %error, disk = %disk.name,
-                    "failed to compare a placement group with the metadata"
-                );
-                Compared::Unready
-            });
+            let compared = self
+                .compare(disk, (id, slot), range)
+                .await
+                .unwrap_or_else(|error| {
+                    tracing::debug!(
+                        name: "a_group_was_not_compared",
+                        %error, disk = %disk.name,
+                        "failed to compare a placement group with the metadata"
+                    );
+                    Compared::Unready
+                });
             pass.record(compared);
             let rest = match compared {
                 Compared::Checked => (asked.elapsed() * REST_FACTOR).max(LEAST_REST),
@@ -170,11 +184,21 @@ impl Ranges {
     ) -> Result<Compared, RpcError> {
         let (mut open, mut outcome) = (vec![whole], Compared::Checked);
         for _ in 0..MAX_RANGE_REQUESTS {
-            let Some(range) = open.pop() else { return Ok(outcome) };
-            let Some((claim, live)) = take(disk, (id, slot), &range).await? else {
-                return Ok(if disk.feed_position().is_some() { Compared::NotNow } else { Compared::Unready });
+            let Some(range) = open.pop() else {
+                return Ok(outcome);
             };
-            match self.metadata.call(&MetadataRequest::CheckRange(claim).into()).await? {
+            let Some((claim, live)) = take(disk, (id, slot), &range).await? else {
+                return Ok(if disk.feed_position().is_some() {
+                    Compared::NotNow
+                } else {
+                    Compared::Unready
+                });
+            };
+            match self
+                .metadata
+                .call(&MetadataRequest::CheckRange(claim).into())
+                .await?
+            {
                 Response::Range(RangeVerdict::Same) => {}
                 Response::Range(RangeVerdict::NotNow) => outcome = Compared::NotNow,
                 Response::Range(RangeVerdict::Differs) => {
@@ -187,10 +211,18 @@ impl Ranges {
                 Response::Range(RangeVerdict::Chunks(wanted)) => {
                     self.resolve(disk, id, &range, &live, &wanted).await?;
                 }
-                _ => return Err(RpcError::internal("unexpected response to a range comparison")),
+                _ => {
+                    return Err(RpcError::internal(
+                        "unexpected response to a range comparison",
+                    ));
+                }
             }
         }
-        Ok(if open.is_empty() { outcome } else { Compared::NotNow })
+        Ok(if open.is_empty() {
+            outcome
+        } else {
+            Compared::NotNow
+        })
     }
 
     /// Reports the pieces of `wanted` that the disk lacks, and reconciles the live pieces that are not in
@@ -203,31 +235,49 @@ impl Ranges {
         live: &BTreeSet<wmall_proto::ChunkId>,
         wanted: &[wmall_proto::ChunkId],
     ) -> Result<(), RpcError> {
-        let missing: Vec<_> = wanted.iter().filter(|c| !live.contains(c)).map(|c| (range.pool, *c)).collect();
+        let missing: Vec<_> = wanted
+            .iter()
+            .filter(|c| !live.contains(c))
+            .map(|c| (range.pool, *c))
+            .collect();
         if !missing.is_empty() {
             tracing::error!(
                 name: "pieces_are_missing_that_nobody_had_missed",
                 disk = %disk.name, pieces = missing.len(),
                 "comparison with the metadata found missing pieces; reporting them for repair"
             );
-            let report = MetadataRequest::ReportBad { disk: id, chunks: missing, doubted: vec![] };
+            let report = MetadataRequest::ReportBad {
+                disk: id,
+                chunks: missing,
+                doubted: vec![],
+            };
             self.metadata.call(&report.into()).await?;
         }
         let wanted: BTreeSet<_> = wanted.iter().collect();
         let surplus: Vec<PoolChunk> = live
             .iter()
             .filter(|c| !wanted.contains(c))
-            .map(|&chunk| PoolChunk { pool: range.pool, chunk })
+            .map(|&chunk| PoolChunk {
+                pool: range.pool,
+                chunk,
+            })
             .collect();
         if !surplus.is_empty() {
-            let ask = MetadataRequest::CheckCommitted { disk: id, chunks: surplus.clone() };
+            let ask = MetadataRequest::CheckCommitted {
+                disk: id,
+                chunks: surplus.clone(),
+            };
             match self.metadata.call(&ask.into()).await? {
                 Response::PiecesKnown(mut known) => {
                     // Only the heartbeat advances the fence, because it checks the fence against this node's clock.
                     known.fenced_before_ms = 0;
                     disk.reconcile(surplus, known);
                 }
-                _ => return Err(RpcError::internal("unexpected response to a commit status request")),
+                _ => {
+                    return Err(RpcError::internal(
+                        "unexpected response to a commit status request",
+                    ));
+                }
             }
         }
         Ok(())
@@ -244,15 +294,28 @@ async fn take(
     let (store, range) = (disk.clone(), range.clone());
     let taking = move || {
         let before = store.feed_position();
-        let live =
-            store.live_between(range.pool, (range.low, range.high), slot).map_err(RpcError::internal)?;
+        let live = store
+            .live_between(range.pool, (range.low, range.high), slot)
+            .map_err(RpcError::internal)?;
         // If the feed advanced during the scan, the result mixes old and new state.
-        let Some(feed) = before.filter(|_| before == store.feed_position()) else { return Ok(None) };
+        let Some(feed) = before.filter(|_| before == store.feed_position()) else {
+            return Ok(None);
+        };
         let mut sum = RangeSum::default();
         live.iter().for_each(|chunk| sum.add(chunk));
-        Ok(Some((RangeClaim { disk: id, range, feed, sum }, live.into_iter().collect())))
+        Ok(Some((
+            RangeClaim {
+                disk: id,
+                range,
+                feed,
+                sum,
+            },
+            live.into_iter().collect(),
+        )))
     };
-    tokio::task::spawn_blocking(taking).await.map_err(RpcError::internal)?
+    tokio::task::spawn_blocking(taking)
+        .await
+        .map_err(RpcError::internal)?
 }
 
 /// Returns the placement groups in which `disk` has a clean (not dirty) slot, each with its replica set
@@ -260,11 +323,15 @@ async fn take(
 fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, Group)> {
     topology.pools.iter().flat_map(move |(&pool, table)| {
         let bits = table.pool.pg_bits;
-        table.rows.iter().enumerate().filter_map(move |(number, row)| {
-            let slot = row.clean_slot_of(disk)?;
-            let (low, high) = PgId(number as u32).range(bits);
-            Some((row.version, (Range { pool, low, high }, slot)))
-        })
+        table
+            .rows
+            .iter()
+            .enumerate()
+            .filter_map(move |(number, row)| {
+                let slot = row.clean_slot_of(disk)?;
+                let (low, high) = PgId(number as u32).range(bits);
+                Some((row.version, (Range { pool, low, high }, slot)))
+            })
     })
 }
 
@@ -293,14 +360,30 @@ mod tests {
         let row = |version, slots: [u32; 2], dirty| {
             let slots = slots.map(DiskId).to_vec();
             let (dirty_at, sources) = (vec![dirty, None], vec![Vec::new(); 2]);
-            PgRow { version, slots, dirty_at, sources }
+            PgRow {
+                version,
+                slots,
+                dirty_at,
+                sources,
+            }
         };
-        let rows =
-            vec![row(3, [1, 2], None), row(9, [2, 3], None), row(7, [1, 3], None), row(8, [1, 2], Some(5))];
-        let pool =
-            Pool { id: PoolId(1), name: "p".parse().unwrap(), scheme: "2x".parse().unwrap(), pg_bits: 2 };
+        let rows = vec![
+            row(3, [1, 2], None),
+            row(9, [2, 3], None),
+            row(7, [1, 3], None),
+            row(8, [1, 2], Some(5)),
+        ];
+        let pool = Pool {
+            id: PoolId(1),
+            name: "p".parse().unwrap(),
+            scheme: "2x".parse().unwrap(),
+            pg_bits: 2,
+        };
         let pools = BTreeMap::from([(PoolId(1), PoolTable { pool, rows })]);
-        Topology { pools, ..Topology::empty() }
+        Topology {
+            pools,
+            ..Topology::empty()
+        }
     }
 
     /// Returns a placement group's number.
@@ -317,7 +400,11 @@ mod tests {
             pass.record(Compared::Checked);
         }
         assert_eq!(seen, [2, 0]);
-        let third: Vec<u8> = Pass::new(&topology(), DiskId(3)).0.iter().map(|(g, _)| number(g)).collect();
+        let third: Vec<u8> = Pass::new(&topology(), DiskId(3))
+            .0
+            .iter()
+            .map(|(g, _)| number(g))
+            .collect();
         assert_eq!(third, [1, 2]);
     }
 
@@ -329,9 +416,17 @@ mod tests {
         while let Some(group) = pass.next() {
             let number = number(group);
             seen.push(number);
-            pass.record(if number == 2 { Compared::NotNow } else { Compared::Checked });
+            pass.record(if number == 2 {
+                Compared::NotNow
+            } else {
+                Compared::Checked
+            });
         }
-        assert_eq!(seen, [2, 0, 2, 2, 2, 2], "what waits for the feed costs no try");
+        assert_eq!(
+            seen,
+            [2, 0, 2, 2, 2, 2],
+            "what waits for the feed costs no try"
+        );
     }
 
     #[test]

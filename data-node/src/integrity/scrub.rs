@@ -94,7 +94,8 @@ impl Scrubber {
                 }
                 None => LONGEST_PAUSE.min(self.pass).max(SHORTEST_PASS),
             };
-            disk.scrub_late_ms.store(self.late_ms(place.begun_ms), Ordering::Relaxed);
+            disk.scrub_late_ms
+                .store(self.late_ms(place.begun_ms), Ordering::Relaxed);
             tracing::trace!(took = ?begun.elapsed(), "scrubbed a page of pieces");
             shutdown.or(tokio::time::sleep(wait)).await;
         }
@@ -115,7 +116,10 @@ impl Scrubber {
         shutdown: &Shutdown,
     ) -> Option<bool> {
         let _frame = Frame::enter("reading pieces");
-        let after = place.after.map(|(pool, chunk)| PoolChunk { pool: PoolId(pool), chunk });
+        let after = place.after.map(|(pool, chunk)| PoolChunk {
+            pool: PoolId(pool),
+            chunk,
+        });
         let keys = disk.pieces(after.as_ref(), PAGE).ok()?;
         // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
@@ -156,9 +160,16 @@ fn place_file(folder: &Path) -> PathBuf {
 
 /// Loads the scrub cursor. If the file is missing or invalid, starts a new pass.
 fn load(path: &Path) -> ScrubCursor {
-    let read = std::fs::read(path).ok().and_then(|bytes| serde_json::from_slice::<ScrubCursor>(&bytes).ok());
-    let fresh = ScrubCursor { version: VERSION, begun_ms: now_ms(), after: None };
-    read.filter(|place| place.version == VERSION).unwrap_or(fresh)
+    let read = std::fs::read(path)
+        .ok()
+        .and_then(|bytes| serde_json::from_slice::<ScrubCursor>(&bytes).ok());
+    let fresh = ScrubCursor {
+        version: VERSION,
+        begun_ms: now_ms(),
+        after: None,
+    };
+    read.filter(|place| place.version == VERSION)
+        .unwrap_or(fresh)
 }
 
 /// Saves the scrub cursor without syncing it; losing it only repeats work.
@@ -183,10 +194,18 @@ mod tests {
     fn cursor_round_trips_and_a_damaged_one_restarts_the_pass() {
         let folder = tempfile::tempdir().unwrap();
         let path = place_file(folder.path());
-        let place = ScrubCursor { version: VERSION, begun_ms: 77, after: Some((3, ChunkId::of(b"x"))) };
+        let place = ScrubCursor {
+            version: VERSION,
+            begun_ms: 77,
+            after: Some((3, ChunkId::of(b"x"))),
+        };
         save(&path, &place);
         assert_eq!(load(&path), place);
-        for bad in [&b"{"[..], br#"{"version":9,"begun_ms":1,"after":null}"#, b""] {
+        for bad in [
+            &b"{"[..],
+            br#"{"version":9,"begun_ms":1,"after":null}"#,
+            b"",
+        ] {
             std::fs::write(&path, bad).unwrap();
             let fresh = load(&path);
             assert!(fresh.after.is_none() && fresh.begun_ms > 77);

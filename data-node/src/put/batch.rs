@@ -18,8 +18,8 @@ use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Body, Endpoint, Holder, Target};
 
 use super::{
-    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, hash_mismatch, header_of, placement,
-    read_body, receipts_wanted, write,
+    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, hash_mismatch, header_of,
+    placement, read_body, receipts_wanted, write,
 };
 use crate::disk::{DiskStore, NewPiece};
 use crate::relay::{RELAY_TIMEOUT, STRAGGLER_GRACE, local_timeout};
@@ -60,11 +60,21 @@ impl PutHandler {
         check_limit("bytes", total, MAX_DATA_BYTES)?;
         self.map.check_level(holder.role)?;
         // If the newer map cannot be fetched, only the chunks that need it fail.
-        let known = self.map_for(&requests).await.unwrap_or_else(|_| self.map.get());
-        let room = if holder.role == Role::Data { &self.relay_room } else { &self.room };
+        let known = self
+            .map_for(&requests)
+            .await
+            .unwrap_or_else(|_| self.map.get());
+        let room = if holder.role == Role::Data {
+            &self.relay_room
+        } else {
+            &self.room
+        };
         let reservation = room.begin(holder, total as u64).await?;
         let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the batch");
-        let receiving = progress::timeout(RECEIVE_TIMEOUT, read_body(body, total, &reservation, |_| {}));
+        let receiving = progress::timeout(
+            RECEIVE_TIMEOUT,
+            read_body(body, total, &reservation, |_| {}),
+        );
         let mut data = Bytes::from(receiving.await.map_err(late)??.concat());
         reservation.stop_growing();
 
@@ -75,10 +85,14 @@ impl PutHandler {
         }
         let mut running = JoinSet::new();
         let relayed = Progress::default();
-        let grace = STRAGGLER_GRACE + self.endpoint.allowance(plan.relays.values().map(|(target, _)| target));
+        let grace = STRAGGLER_GRACE
+            + self
+                .endpoint
+                .allowance(plan.relays.values().map(|(target, _)| target));
         for (target, pieces) in plan.relays.into_values() {
             let (endpoint, reservation) = (self.endpoint.clone(), reservation.clone());
-            let relaying = async move { reservation.track(relay(&endpoint, &target, pieces)).await };
+            let relaying =
+                async move { reservation.track(relay(&endpoint, &target, pieces)).await };
             running.spawn(progress::inherit(relayed.track(relaying)).in_current_span());
         }
         for (disk, pieces) in plan.local.into_values() {
@@ -89,7 +103,11 @@ impl PutHandler {
                 let written = tokio::time::timeout(RELAY_TIMEOUT, write_all(&disk, pieces)).await;
                 written.unwrap_or_else(|_| all_failed(ids, &local_timeout()))
             };
-            running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
+            running.spawn(
+                writing
+                    .instrument(wmall_traces::step("write and sync"))
+                    .in_current_span(),
+            );
         }
         collect_receipts(running, &mut items, &relayed, grace).await;
         Ok(items
@@ -113,19 +131,30 @@ impl PutHandler {
         check_form(from, request, scheme)?;
         if scheme.is_striped() {
             let reason = "a batch cannot carry chunks of an erasure-coded pool";
-            return Err(RpcError::new(ErrorCode::Unsupported, reason).hint("send them in single puts"));
+            return Err(
+                RpcError::new(ErrorCode::Unsupported, reason).hint("send them in single puts")
+            );
         }
         let disk = self.admit(row, request)?;
         if ChunkId::of(&bytes) != request.chunk {
             return Err(hash_mismatch());
         }
         let mut failures = Vec::new();
-        let is_relayed = |(slot, _): &(u8, &DiskId)| *slot != request.slot && request.relay.contains(slot);
+        let is_relayed =
+            |(slot, _): &(u8, &DiskId)| *slot != request.slot && request.relay.contains(slot);
         for (slot, disk) in (0..).zip(&row.slots).filter(is_relayed) {
             match known.target(*disk) {
                 Ok(target) => {
-                    let relayed = PutRequest { slot, relay: Vec::new(), shard: None, ..*request };
-                    let (_, pieces) = plan.relays.entry(target.node.clone()).or_insert((target, Vec::new()));
+                    let relayed = PutRequest {
+                        slot,
+                        relay: Vec::new(),
+                        shard: None,
+                        ..*request
+                    };
+                    let (_, pieces) = plan
+                        .relays
+                        .entry(target.node.clone())
+                        .or_insert((target, Vec::new()));
                     pieces.push(((index, slot), (relayed, bytes.clone())));
                 }
                 Err(error) => failures.push(SlotFailure { slot, error }),
@@ -137,30 +166,66 @@ impl PutHandler {
             parts: vec![bytes],
             cold: !scheme.is_asked_first(&request.chunk, request.slot),
         };
-        plan.local.entry(disk.id()).or_insert((disk, Vec::new())).1.push(((index, request.slot), piece));
-        let outcome = PutOutcome { receipts: Vec::new(), failures };
-        Ok(Item { own_slot: request.slot, wanted: receipts_wanted(request, scheme), outcome })
+        plan.local
+            .entry(disk.id())
+            .or_insert((disk, Vec::new()))
+            .1
+            .push(((index, request.slot), piece));
+        let outcome = PutOutcome {
+            receipts: Vec::new(),
+            failures,
+        };
+        Ok(Item {
+            own_slot: request.slot,
+            wanted: receipts_wanted(request, scheme),
+            outcome,
+        })
     }
 }
 
 /// Writes the new pieces with one append. A piece that the disk already stores takes the path of a single put.
 async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
-    let is_new = |(_, piece): &(PieceId, NewPiece)| matches!(disk.locate(&piece.header.key()), Ok(None));
+    let is_new =
+        |(_, piece): &(PieceId, NewPiece)| matches!(disk.locate(&piece.header.key()), Ok(None));
     let (new, stored): (Vec<_>, Vec<_>) = pieces.into_iter().partition(is_new);
     let (ids, new): (Vec<_>, Vec<_>) = new.into_iter().unzip();
-    let appending = async { if new.is_empty() { Vec::new() } else { disk.put_many(new).await } };
-    let stamping = stored.into_iter().map(|(id, NewPiece { header, parts, crc, cold })| async move {
-        (id, write(disk, header, (parts, crc), cold, false).await)
-    });
+    let appending = async {
+        if new.is_empty() {
+            Vec::new()
+        } else {
+            disk.put_many(new).await
+        }
+    };
+    let stamping = stored.into_iter().map(
+        |(
+            id,
+            NewPiece {
+                header,
+                parts,
+                crc,
+                cold,
+            },
+        )| async move { (id, write(disk, header, (parts, crc), cold, false).await) },
+    );
     let (appended, stamped) = join(appending, join_all(stamping)).await;
     ids.into_iter().zip(appended).chain(stamped).collect()
 }
 
 /// Sends one node its pieces, as a batch without further relays.
-async fn relay(endpoint: &Endpoint, target: &Target, pieces: Pieces<(PutRequest, Bytes)>) -> Results {
+async fn relay(
+    endpoint: &Endpoint,
+    target: &Target,
+    pieces: Pieces<(PutRequest, Bytes)>,
+) -> Results {
     let (ids, (requests, bodies)): (Vec<_>, (Vec<_>, Vec<_>)) = pieces.into_iter().unzip();
     let calling = async {
-        let mut call = endpoint.open(target, &DataRequest::PutBatch(requests).into(), RELAY_TIMEOUT).await?;
+        let mut call = endpoint
+            .open(
+                target,
+                &DataRequest::PutBatch(requests).into(),
+                RELAY_TIMEOUT,
+            )
+            .await?;
         for body in bodies {
             // A node that rejects the batch stops reading, and its response has the reason.
             if call.write(body).await.is_err() {
@@ -180,7 +245,10 @@ async fn relay(endpoint: &Endpoint, target: &Target, pieces: Pieces<(PutRequest,
         result?.receipts.into_iter().next().ok_or_else(none)
     };
     match calling.await {
-        Ok(results) => ids.into_iter().zip(results.into_iter().map(receipt)).collect(),
+        Ok(results) => ids
+            .into_iter()
+            .zip(results.into_iter().map(receipt))
+            .collect(),
         Err(error) => all_failed(ids, &error),
     }
 }
@@ -198,14 +266,26 @@ async fn collect_receipts(
     grace: Duration,
 ) {
     loop {
-        let joined = if items.iter().flatten().all(|item| item.outcome.receipts.len() >= item.wanted) {
-            relayed.timeout(grace, running.join_next()).await.ok().flatten()
+        let joined = if items
+            .iter()
+            .flatten()
+            .all(|item| item.outcome.receipts.len() >= item.wanted)
+        {
+            relayed
+                .timeout(grace, running.join_next())
+                .await
+                .ok()
+                .flatten()
         } else {
             running.join_next().await
         };
-        let Some(results) = joined else { return running.detach_all() };
+        let Some(results) = joined else {
+            return running.detach_all();
+        };
         for ((index, slot), result) in results.unwrap_or_default() {
-            let Some(Ok(Item { outcome, .. })) = items.get_mut(index) else { continue };
+            let Some(Ok(Item { outcome, .. })) = items.get_mut(index) else {
+                continue;
+            };
             match result {
                 Ok(receipt) => outcome.receipts.push(receipt),
                 Err(error) => outcome.failures.push(SlotFailure { slot, error }),

@@ -22,10 +22,19 @@ impl Call {
     pub(super) fn of(request: Request) -> Self {
         match request {
             Request::Data(request) => Self::Data(request, Shown::default()),
-            Request::Granted(passes, request) => Self::Data(request, Shown { passes, possession: None }),
+            Request::Granted(passes, request) => Self::Data(
+                request,
+                Shown {
+                    passes,
+                    possession: None,
+                },
+            ),
             Request::Proven(proof, claim) => Self::Data(
                 DataRequest::ClaimPiece(claim),
-                Shown { passes: Vec::new(), possession: Some(proof) },
+                Shown {
+                    passes: Vec::new(),
+                    possession: Some(proof),
+                },
             ),
             Request::Metadata(request) | Request::Granting(request) => Self::Other(request),
         }

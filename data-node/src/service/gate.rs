@@ -26,7 +26,9 @@ impl Service {
             }
             DataRequest::CheckPiece(check) => vec![check.chunk],
             DataRequest::Attest(attest) => vec![attest.chunk],
-            DataRequest::ClaimPiece(claim) => return self.admit_claim(caller, claim, shown.possession).await,
+            DataRequest::ClaimPiece(claim) => {
+                return self.admit_claim(caller, claim, shown.possession).await;
+            }
             // A put has the bytes, and the role table keeps users from the other two.
             DataRequest::Put(_)
             | DataRequest::PutBatch(_)
@@ -35,14 +37,28 @@ impl Service {
                 return Ok(());
             }
         };
-        let epoch = shown.passes.iter().map(|pass| pass.epoch).max().unwrap_or(0);
-        let Some(key) = self.grants.get(epoch).await? else { return Ok(()) };
+        let epoch = shown
+            .passes
+            .iter()
+            .map(|pass| pass.epoch)
+            .max()
+            .unwrap_or(0);
+        let Some(key) = self.grants.get(epoch).await? else {
+            return Ok(());
+        };
         if shown.passes.len() != chunks.len() {
-            return Err(RpcError::new(ErrorCode::Denied, "this cluster serves users only with a read grant")
-                .hint("upgrade the client to release 0.2.0 or later"));
+            return Err(RpcError::new(
+                ErrorCode::Denied,
+                "this cluster serves users only with a read grant",
+            )
+            .hint("upgrade the client to release 0.2.0 or later"));
         }
         let now_ms = self.puts.now_ms();
-        shown.passes.iter().zip(&chunks).try_for_each(|(pass, chunk)| key.check(pass, caller, chunk, now_ms))
+        shown
+            .passes
+            .iter()
+            .zip(&chunks)
+            .try_for_each(|(pass, chunk)| key.check(pass, caller, chunk, now_ms))
     }
 
     /// A receipt lets its holder commit the chunk into a file of its own, and so read it.
@@ -55,18 +71,37 @@ impl Service {
         if self.grants.get(0).await?.is_none() {
             return Ok(());
         }
-        let found = self.find(&PoolChunk { pool: claim.pool, chunk: claim.chunk }, None, Some(claim.slot))?;
-        let (disk, piece) = found
-            .ok_or_else(|| RpcError::not_found(format!("piece of chunk {} on this node", claim.chunk)))?;
-        let denied =
-            || RpcError::new(ErrorCode::Denied, "a claim must prove that the caller has the piece's bytes");
-        let (proof, turn, caller) =
-            (proof.ok_or_else(denied)?, turn(&self.rooms.checks, caller).await?, caller.clone());
+        let found = self.find(
+            &PoolChunk {
+                pool: claim.pool,
+                chunk: claim.chunk,
+            },
+            None,
+            Some(claim.slot),
+        )?;
+        let (disk, piece) = found.ok_or_else(|| {
+            RpcError::not_found(format!("piece of chunk {} on this node", claim.chunk))
+        })?;
+        let denied = || {
+            RpcError::new(
+                ErrorCode::Denied,
+                "a claim must prove that the caller has the piece's bytes",
+            )
+        };
+        let (proof, turn, caller) = (
+            proof.ok_or_else(denied)?,
+            turn(&self.rooms.checks, caller).await?,
+            caller.clone(),
+        );
         let is_proven = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             disk.read(&piece, 0, piece.length as usize)
                 .is_ok_and(|bytes| possession(&caller, &bytes) == proof)
         });
-        if is_proven.await.map_err(RpcError::internal)? { Ok(()) } else { Err(denied()) }
+        if is_proven.await.map_err(RpcError::internal)? {
+            Ok(())
+        } else {
+            Err(denied())
+        }
     }
 }

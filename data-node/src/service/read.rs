@@ -39,7 +39,10 @@ impl Found {
 
 impl Service {
     fn find_range(&self, holder: &Holder, request: &ReadRequest) -> Result<Found, RpcError> {
-        let key = PoolChunk { pool: request.pool, chunk: request.chunk };
+        let key = PoolChunk {
+            pool: request.pool,
+            chunk: request.chunk,
+        };
         self.deny(&key)?;
         let found = self.find(&key, request.disk, request.slot)?;
         let missing = || {
@@ -48,8 +51,10 @@ impl Service {
         };
         let (disk, located) = found.ok_or_else(missing)?;
         let left = located.length.checked_sub(request.offset).ok_or_else(|| {
-            let reason =
-                format!("offset {} is past the end of a piece of {} bytes", request.offset, located.length);
+            let reason = format!(
+                "offset {} is past the end of a piece of {} bytes",
+                request.offset, located.length
+            );
             RpcError::new(ErrorCode::RangeOutOfBounds, reason)
         })?;
         Ok(Found {
@@ -73,7 +78,12 @@ impl Service {
         // Read the first part before starting the response, so that a disk error can still be returned as an
         // RPC error.
         let mut next = self.read_part(holder, &answers, &found, at).await?;
-        replier.start(Response::Piece { length: found.end - at, piece_length: found.located.length }).await?;
+        replier
+            .start(Response::Piece {
+                length: found.end - at,
+                piece_length: found.located.length,
+            })
+            .await?;
         while let Some((part, room)) = next.take() {
             at += part.len() as u32;
             let sending = async {
@@ -110,12 +120,17 @@ impl Service {
             let room = room.clone();
             async move {
                 let found = found?;
-                self.read_bytes(holder, &found, found.start, room).await.map(|(bytes, _)| bytes)
+                self.read_bytes(holder, &found, found.start, room)
+                    .await
+                    .map(|(bytes, _)| bytes)
             }
         });
         let pieces: Vec<Result<Bytes, RpcError>> = reads.buffered(BATCH_READS).collect().await;
-        let length = |piece: &Result<Bytes, RpcError>| piece.clone().map(|bytes| bytes.len() as u32);
-        replier.start(Response::ReadBatch(pieces.iter().map(length).collect())).await?;
+        let length =
+            |piece: &Result<Bytes, RpcError>| piece.clone().map(|bytes| bytes.len() as u32);
+        replier
+            .start(Response::ReadBatch(pieces.iter().map(length).collect()))
+            .await?;
         for piece in pieces.into_iter().flatten() {
             replier.write(piece).await?;
         }
@@ -132,14 +147,27 @@ impl Service {
         let turn = turn(&self.rooms.reads, holder).await?;
         let proving = move || {
             let _turn = turn;
-            let piece = disk.read(&located, 0, located.length as usize).map_err(|error| {
-                RpcError::new(ErrorCode::Unavailable, format!("cannot read from disk {}: {error}", disk.name))
-            })?;
-            let past_the_end =
-                || RpcError::new(ErrorCode::RangeOutOfBounds, "the offset is at the end of the piece");
-            prove_slice(&to_send(piece.into()), request.offset / LEAF as u32).ok_or_else(past_the_end)
+            let piece = disk
+                .read(&located, 0, located.length as usize)
+                .map_err(|error| {
+                    RpcError::new(
+                        ErrorCode::Unavailable,
+                        format!("cannot read from disk {}: {error}", disk.name),
+                    )
+                })?;
+            let past_the_end = || {
+                RpcError::new(
+                    ErrorCode::RangeOutOfBounds,
+                    "the offset is at the end of the piece",
+                )
+            };
+            prove_slice(&to_send(piece.into()), request.offset / LEAF as u32)
+                .ok_or_else(past_the_end)
         };
-        tokio::task::spawn_blocking(proving).await.map_err(RpcError::internal)?.map(Response::Leaf)
+        tokio::task::spawn_blocking(proving)
+            .await
+            .map_err(RpcError::internal)?
+            .map(Response::Leaf)
     }
 
     /// Reserves memory for the next part of a piece and reads it. Returns `None` at the end.
@@ -153,7 +181,9 @@ impl Service {
         if at >= found.end {
             return Ok(None);
         }
-        let room = answers.room(READ_PART.min((found.end - at) as usize)).await?;
+        let room = answers
+            .room(READ_PART.min((found.end - at) as usize))
+            .await?;
         self.read_bytes(holder, found, at, room).await.map(Some)
     }
 
@@ -167,26 +197,42 @@ impl Service {
         at: u32,
         room: R,
     ) -> Result<(Bytes, R), RpcError> {
-        let &Found { key, ref disk, located, end, .. } = found;
+        let &Found {
+            key,
+            ref disk,
+            located,
+            end,
+            ..
+        } = found;
         let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
         // A page cache read needs a permit too, because a miss triggers kernel readahead.
         let turn = turn(&self.rooms.reads, holder).await?;
-        if let Some(bytes) = self.rooms.buffers.fill(cached, |buffer| disk.read_cached(&located, at, buffer))
+        if let Some(bytes) = self
+            .rooms
+            .buffers
+            .fill(cached, |buffer| disk.read_cached(&located, at, buffer))
         {
             return Ok((to_send(bytes), room));
         }
         let store = disk.clone();
         let reading = tokio::task::spawn_blocking(move || {
-            let read = store.read(&located, at, length).or_else(|error| match store.locate(&key) {
-                // Compaction may have moved the piece and deleted its old segment since the lookup.
-                Ok(Some(now)) if now.position != located.position => store.read(&now, at, length),
-                _ => Err(error),
-            });
+            let read = store
+                .read(&located, at, length)
+                .or_else(|error| match store.locate(&key) {
+                    // Compaction may have moved the piece and deleted its old segment since the lookup.
+                    Ok(Some(now)) if now.position != located.position => {
+                        store.read(&now, at, length)
+                    }
+                    _ => Err(error),
+                });
             drop(turn);
             read.map(|bytes| (to_send(bytes.into()), room))
         });
         let failed = |why: String| {
-            RpcError::new(ErrorCode::Corrupt, format!("cannot read from disk {}: {why}", disk.name))
+            RpcError::new(
+                ErrorCode::Corrupt,
+                format!("cannot read from disk {}: {why}", disk.name),
+            )
         };
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
         read.map_err(|error| {

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use wmall_chain::{Config, InitOptions, RawConfig, RpcConfig, init};
 use wmall_chain_api::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry, GenesisFiles, Hex,
-    KeyFile, StatusView,
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry,
+    GenesisFiles, Hex, KeyFile, StatusView,
 };
 use wmall_client::{ChainClient, ChainConfig, ChainError, Client, ClientConfig};
 use wmall_ledger::{Genesis, Parameters};
@@ -40,7 +40,9 @@ pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &
 
 /// Removes what the command line keeps for a chain, next to the chain's configuration and genesis.
 pub(crate) fn remove_caches(genesis: &std::path::Path) {
-    let Ok(loaded) = GenesisFiles::new(genesis).load() else { return };
+    let Ok(loaded) = GenesisFiles::new(genesis).load() else {
+        return;
+    };
     let id = wmall_chain_api::Hex::from(loaded.id().0).to_string();
     for kind in ["verified-epochs", "council-lane"] {
         let _ = std::fs::remove_file(genesis.with_file_name(format!("{kind}-{id:.16}")));
@@ -52,31 +54,43 @@ pub(crate) struct Chain(Option<String>);
 
 impl Chain {
     pub(crate) fn all(settings: &Settings) -> impl Iterator<Item = Self> + use<> {
-        (0..=settings.channels).map(|number| Self((number > 0).then(|| format!("channel-{number}"))))
+        (0..=settings.channels)
+            .map(|number| Self((number > 0).then(|| format!("channel-{number}"))))
     }
 
     /// Returns what its validators' names start with.
     pub(crate) fn role(&self) -> String {
-        self.0.as_ref().map_or("validator".into(), |name| format!("{name}-validator"))
+        self.0
+            .as_ref()
+            .map_or("validator".into(), |name| format!("{name}-validator"))
     }
 
     fn has(&self, node: &NodeName) -> bool {
         self.0
             .as_ref()
-            .map_or(!node.as_str().starts_with("channel-"), |_| node.as_str().starts_with(&self.role()))
+            .map_or(!node.as_str().starts_with("channel-"), |_| {
+                node.as_str().starts_with(&self.role())
+            })
     }
 
     /// Returns the path of its genesis below the devnet's root.
     fn genesis(&self) -> String {
-        self.0.as_ref().map_or("genesis".into(), |name| format!("channels/{name}-genesis"))
+        self.0
+            .as_ref()
+            .map_or("genesis".into(), |name| format!("channels/{name}-genesis"))
     }
 
     pub(crate) fn client(&self, layout: &Layout) -> std::path::PathBuf {
-        self.0.as_ref().map_or(layout.client(), |name| layout.channel(name))
+        self.0
+            .as_ref()
+            .map_or(layout.client(), |name| layout.channel(name))
     }
 
     /// Returns its validators among `nodes`, each with its RPC address.
-    fn validators<'a>(&self, nodes: &'a [NodePlan]) -> impl Iterator<Item = (&'a NodePlan, SocketAddr)> {
+    fn validators<'a>(
+        &self,
+        nodes: &'a [NodePlan],
+    ) -> impl Iterator<Item = (&'a NodePlan, SocketAddr)> {
         nodes.iter().filter_map(|node| match node.kind {
             NodeKind::Validator { rpc } if self.has(&node.name) => Some((node, rpc)),
             _ => None,
@@ -84,7 +98,13 @@ impl Chain {
     }
 
     /// `root` is the path from the configuration to the devnet, and `token` is `operator` or `auditor`.
-    fn config(&self, layout: &Layout, nodes: &[NodePlan], root: &str, token: &str) -> Option<ChainConfig> {
+    fn config(
+        &self,
+        layout: &Layout,
+        nodes: &[NodePlan],
+        root: &str,
+        token: &str,
+    ) -> Option<ChainConfig> {
         let validators: Vec<_> = self.validators(nodes).map(|(_, rpc)| rpc.into()).collect();
         let access = layout.is_production().then(|| wmall_client::ChainAccess {
             authorities: format!("{root}rpc/rpc.pem").into(),
@@ -110,7 +130,9 @@ pub(crate) fn write_chain(
     nodes: &[NodePlan],
     (settings, metadata): (&Settings, &[MetadataAddress]),
 ) -> Result<Option<ChainConfig>, DevnetError> {
-    let Some(chain_config) = Chain(None).config(layout, nodes, "", "operator") else { return Ok(None) };
+    let Some(chain_config) = Chain(None).config(layout, nodes, "", "operator") else {
+        return Ok(None);
+    };
     let accounts = layout.key("operator").with_file_name("");
     fs::create_dir_all(&accounts).map_err(at(&accounts))?;
     let key = KeyFile::generate().map_err(failed)?;
@@ -119,7 +141,10 @@ pub(crate) fn write_chain(
         write_validators(layout, (&chain, &key), nodes, (settings, metadata))?;
         if chain.0.is_some() {
             let client = ClientConfig::new("../identities/admin".into(), metadata.to_vec());
-            let client = ClientConfig { chain: chain.config(layout, nodes, "../", "operator"), ..client };
+            let client = ClientConfig {
+                chain: chain.config(layout, nodes, "../", "operator"),
+                ..client
+            };
             write(&chain.client(layout), client.to_text())?;
         }
     }
@@ -139,9 +164,17 @@ fn write_validators(
         name: "points".into(),
         decimals: 2,
         issuer: account,
-        balances: vec![BalanceEntry { account, units: UNITS }],
+        balances: vec![BalanceEntry {
+            account,
+            units: UNITS,
+        }],
     };
-    let Settings { segment_blocks, snapshot_blocks, archive_bound, .. } = *settings;
+    let Settings {
+        segment_blocks,
+        snapshot_blocks,
+        archive_bound,
+        ..
+    } = *settings;
     let archive = match segment_blocks {
         0 => ArchiveEntry::None,
         segment_blocks => ArchiveEntry::Store(ArchiveRuleEntry {
@@ -156,7 +189,11 @@ fn write_validators(
             1 => ChainFile::version_of(archive, None),
             protocol => Genesis::version_for(protocol),
         },
-        parameters: (&Parameters { archive_bound, ..Parameters::default() }).into(),
+        parameters: (&Parameters {
+            archive_bound,
+            ..Parameters::default()
+        })
+            .into(),
         assets: vec![points],
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
@@ -168,7 +205,10 @@ fn write_validators(
         sections = wmall_chain_runtime::channels::sections(name);
     }
     if layout.is_production() {
-        sections.entry("ledger".into()).or_default().insert("restricted".into(), 1.into());
+        sections
+            .entry("ledger".into())
+            .or_default()
+            .insert("restricted".into(), 1.into());
     }
     files.create_with(&chain, &sections).map_err(failed)?;
     for (node, rpc) in of.validators(nodes) {
@@ -176,7 +216,10 @@ fn write_validators(
         let folder = layout.node(&node.name);
         fs::create_dir_all(&folder).map_err(at(&folder))?;
         let store = folder.join("store.toml");
-        write(&store, ClientConfig::new("identity".into(), metadata.to_vec()).to_text())?;
+        write(
+            &store,
+            ClientConfig::new("identity".into(), metadata.to_vec()).to_text(),
+        )?;
         let config = RawConfig {
             genesis: format!("../../{}", of.genesis()).into(),
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
@@ -205,13 +248,21 @@ pub(crate) async fn make_archive(
     nodes: &[NodeEntry],
 ) -> Result<(), DevnetError> {
     for chain in Chain::all(settings) {
-        let id = GenesisFiles::new(&layout.root().join(chain.genesis())).load().map_err(failed)?.id();
+        let id = GenesisFiles::new(&layout.root().join(chain.genesis()))
+            .load()
+            .map_err(failed)?
+            .id();
         let scopes = make_buckets(store, &id).await?;
         for node in nodes
             .iter()
             .filter(|node| matches!(node.kind, NodeKind::Validator { .. }) && chain.has(&node.name))
         {
-            store.set_scopes(User { name: node.name.clone(), scopes: scopes.clone() }).await?;
+            store
+                .set_scopes(User {
+                    name: node.name.clone(),
+                    scopes: scopes.clone(),
+                })
+                .await?;
         }
     }
     Ok(())
@@ -220,18 +271,24 @@ pub(crate) async fn make_archive(
 /// Waits until every validator of the devnet is active.
 pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Result<(), String> {
     let config = ClientConfig::load(client).map_err(|e| e.to_string())?;
-    let Some(chain) = &config.chain else { return Ok(()) };
+    let Some(chain) = &config.chain else {
+        return Ok(());
+    };
     let client = ChainClient::new(chain, POLL).map_err(|e| e.to_string())?;
     loop {
         let all = client.statuses().await;
-        let active =
-            |status: &Result<StatusView, ChainError>| status.as_ref().is_ok_and(|s| s.state == "active");
+        let active = |status: &Result<StatusView, ChainError>| {
+            status.as_ref().is_ok_and(|s| s.state == "active")
+        };
         let count = all.iter().filter(|(_, status)| active(status)).count();
         if count == all.len() {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(format!("only {count} of {} validators became active", all.len()));
+            return Err(format!(
+                "only {count} of {} validators became active",
+                all.len()
+            ));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -242,5 +299,7 @@ pub(crate) fn wipe(layout: &Layout, name: &NodeName, config: &Path) -> Result<()
     let data = layout.node(name).join("data");
     fs::remove_dir_all(&data).map_err(at(&data))?;
     let config = Config::load(config).map_err(failed)?;
-    init(&config, InitOptions::default()).map(|_| ()).map_err(failed)
+    init(&config, InitOptions::default())
+        .map(|_| ())
+        .map_err(failed)
 }

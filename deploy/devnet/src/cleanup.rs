@@ -12,12 +12,19 @@ const ACCOUNTS: &str = "accounts";
 const OWN_ACCOUNTS: &str = ".devnet-accounts";
 
 pub(crate) fn check_new(root: &Path) -> Result<(), DevnetError> {
-    require_unused([ACCOUNTS, "genesis", "rpc/tokens", crate::gateway::ENV_FILE].map(|name| root.join(name)))
+    require_unused(
+        [ACCOUNTS, "genesis", "rpc/tokens", crate::gateway::ENV_FILE].map(|name| root.join(name)),
+    )
 }
 
 pub(crate) fn record_accounts(root: &Path) -> Result<(), DevnetError> {
-    let entries = fs::read_dir(root.join(ACCOUNTS)).into_iter().flatten().flatten();
-    let names: String = entries.map(|entry| format!("{}\n", entry.file_name().display())).collect();
+    let entries = fs::read_dir(root.join(ACCOUNTS))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let names: String = entries
+        .map(|entry| format!("{}\n", entry.file_name().display()))
+        .collect();
     fs::write(root.join(OWN_ACCOUNTS), names).map_err(at(root))
 }
 
@@ -35,13 +42,25 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     if layout.is_production() {
         own.extend(["rpc", "parties"].map(|name| root.join(name)));
     }
-    let generated =
-        [crate::prometheus::FOLDER, crate::gateway::ENV_FILE, crate::explorer::URL_FILE, OWN_ACCOUNTS];
+    let generated = [
+        crate::prometheus::FOLDER,
+        crate::gateway::ENV_FILE,
+        crate::explorer::URL_FILE,
+        OWN_ACCOUNTS,
+    ];
     own.extend(
-        ["logs", "ca", "identities", "genesis"].into_iter().chain(generated).map(|name| root.join(name)),
+        ["logs", "ca", "identities", "genesis"]
+            .into_iter()
+            .chain(generated)
+            .map(|name| root.join(name)),
     );
     for path in own.iter().filter(|path| path.exists()) {
-        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.map_err(at(path))?;
+        if path.is_dir() {
+            fs::remove_dir_all(path)
+        } else {
+            fs::remove_file(path)
+        }
+        .map_err(at(path))?;
     }
     for emptied in ["nodes", ACCOUNTS] {
         let _ = fs::remove_dir(root.join(emptied));

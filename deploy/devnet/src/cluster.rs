@@ -67,7 +67,11 @@ impl Default for UpOptions {
             gateways: 0,
             explorer: false,
             zones: None,
-            settings: Settings { max_bytes: 8 << 30, dashboard_downloads: true, ..Settings::default() },
+            settings: Settings {
+                max_bytes: 8 << 30,
+                dashboard_downloads: true,
+                ..Settings::default()
+            },
             schemes: Vec::new(),
             pg_bits: wmall_proto::pg::DEFAULT_PG_BITS,
             ip: Ipv4Addr::LOCALHOST.into(),
@@ -100,7 +104,11 @@ impl Devnet {
     /// Creates a cluster in `folder` and starts it. `binary` is the `wmall` executable that the nodes run.
     ///
     /// Returns once every node is up and the initial pools exist.
-    pub async fn up(folder: &Path, binary: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
+    pub async fn up(
+        folder: &Path,
+        binary: &Path,
+        options: &UpOptions,
+    ) -> Result<Self, DevnetError> {
         Self::create(folder, binary, options, false).await
     }
 
@@ -115,7 +123,9 @@ impl Devnet {
         options: &UpOptions,
     ) -> Result<Self, DevnetError> {
         if options.validators == 0 {
-            return Err(DevnetError::Plan("a production devnet needs validators".into()));
+            return Err(DevnetError::Plan(
+                "a production devnet needs validators".into(),
+            ));
         }
         Self::create(folder, binary, options, true).await
     }
@@ -158,8 +168,13 @@ impl Devnet {
         };
         let state = State::new(plans.iter().map(entry).collect());
         lock.write(&state)?;
-        let mut devnet =
-            Self { layout, binary: binary.to_path_buf(), state, tied: Vec::new(), detach: options.detach };
+        let mut devnet = Self {
+            layout,
+            binary: binary.to_path_buf(),
+            state,
+            tied: Vec::new(),
+            detach: options.detach,
+        };
         let launched = (0..devnet.state.nodes.len()).try_for_each(|i| devnet.launch(&lock, i));
         drop(lock);
         if let Err(error) = launched {
@@ -179,7 +194,13 @@ impl Devnet {
         let state = State::read(folder)?;
         let folder = folder.canonicalize().map_err(at(folder))?;
         let layout = Layout::new(&folder);
-        Ok(Self { layout, binary: binary.to_path_buf(), state, tied: Vec::new(), detach: true })
+        Ok(Self {
+            layout,
+            binary: binary.to_path_buf(),
+            state,
+            tied: Vec::new(),
+            detach: true,
+        })
     }
 
     /// Returns the paths of the devnet's files.
@@ -189,8 +210,8 @@ impl Devnet {
 
     /// Connects a client to the devnet.
     pub async fn connect(&self) -> Result<Client, DevnetError> {
-        let config =
-            ClientConfig::load(&self.layout.client()).map_err(|e| DevnetError::Plan(e.to_string()))?;
+        let config = ClientConfig::load(&self.layout.client())
+            .map_err(|e| DevnetError::Plan(e.to_string()))?;
         Ok(Client::connect(&config).await?)
     }
 
@@ -198,16 +219,26 @@ impl Devnet {
     pub fn nodes(&self) -> Vec<NodeView> {
         let view = |entry: &NodeEntry| {
             let running = is_running(entry.pid, &self.layout.config(&entry.name, &entry.kind));
-            NodeView { entry: entry.clone(), running }
+            NodeView {
+                entry: entry.clone(),
+                running,
+            }
         };
         self.state.nodes.iter().map(view).collect()
     }
 
     fn find(&self, name: &str) -> Result<usize, DevnetError> {
-        self.state.nodes.iter().position(|n| n.name.as_str() == name).ok_or_else(|| {
-            let names: Vec<&str> = self.state.nodes.iter().map(|n| n.name.as_str()).collect();
-            DevnetError::UnknownNode { name: name.to_string(), known: names.join(", ") }
-        })
+        self.state
+            .nodes
+            .iter()
+            .position(|n| n.name.as_str() == name)
+            .ok_or_else(|| {
+                let names: Vec<&str> = self.state.nodes.iter().map(|n| n.name.as_str()).collect();
+                DevnetError::UnknownNode {
+                    name: name.to_string(),
+                    known: names.join(", "),
+                }
+            })
     }
 
     /// Kills a node with SIGKILL to simulate a crash, and waits until its process is gone.
@@ -285,14 +316,27 @@ impl Devnet {
         if let Some(old) = members.iter().find(|m| m.name == node.name.as_str()) {
             store.remove_member(old.id).await?;
         }
-        let NodeKind::MetadataNode { join, dashboard, .. } = node.kind else { return Ok(()) };
-        let kind = NodeKind::MetadataNode { id, join, dashboard };
+        let NodeKind::MetadataNode {
+            join, dashboard, ..
+        } = node.kind
+        else {
+            return Ok(());
+        };
+        let kind = NodeKind::MetadataNode {
+            id,
+            join,
+            dashboard,
+        };
         rejoin_config(&self.layout, &node.name, &kind)?;
         let data = self.layout.node(&node.name).join("data");
         fs::remove_dir_all(&data).map_err(at(&data))?;
         self.state.nodes[i].kind = kind.clone();
-        let plan =
-            NodePlan { name: node.name.clone(), kind, address: node.address.clone(), ops: Some(node.ops) };
+        let plan = NodePlan {
+            name: node.name.clone(),
+            kind,
+            address: node.address.clone(),
+            ops: Some(node.ops),
+        };
         init_node(&self.layout, &plan)?;
         let lock = StateLock::take(self.layout.root())?;
         self.launch(&lock, i)?;
@@ -355,7 +399,11 @@ impl Devnet {
     fn stop_known(&mut self) {
         let nodes = self.state.nodes.clone();
         for node in &nodes {
-            signal(node.pid, &self.layout.config(&node.name, &node.kind), Signal::TERM);
+            signal(
+                node.pid,
+                &self.layout.config(&node.name, &node.kind),
+                Signal::TERM,
+            );
         }
         for node in &nodes {
             let config = self.layout.config(&node.name, &node.kind);
@@ -369,7 +417,8 @@ impl Devnet {
 
     /// Reaps child processes that have exited.
     fn reap(&mut self) {
-        self.tied.retain_mut(|child| !matches!(child.try_wait(), Ok(Some(_))));
+        self.tied
+            .retain_mut(|child| !matches!(child.try_wait(), Ok(Some(_))));
     }
 
     /// Starts a node's process and records its pid in the state file. Kills the process if the pid cannot be
@@ -403,7 +452,12 @@ impl Devnet {
     /// Waits for the metadata leader and all data nodes, creates the initial pools and archive buckets, then
     /// waits for the validators.
     async fn wait_ready(&mut self, options: &UpOptions) -> Result<(), DevnetError> {
-        let data = self.state.nodes.iter().filter(|n| matches!(n.kind, NodeKind::DataNode { .. })).count();
+        let data = self
+            .state
+            .nodes
+            .iter()
+            .filter(|n| matches!(n.kind, NodeKind::DataNode { .. }))
+            .count();
         let deadline = Instant::now() + READY;
         let store = loop {
             match self.connect().await {
@@ -412,7 +466,9 @@ impl Devnet {
                 Err(_) => self.fail_if_child_exited()?,
             }
         };
-        wait_for_nodes(&store, data, deadline).await.map_err(|what| self.not_ready(what))?;
+        wait_for_nodes(&store, data, deadline)
+            .await
+            .map_err(|what| self.not_ready(what))?;
         make_pools(&store, options).await?;
         if self.layout.is_production() {
             crate::production::admit_parties(&store).await?;
@@ -421,7 +477,10 @@ impl Devnet {
             make_archive(&store, (&self.layout, &options.settings), &self.state.nodes).await?;
         }
         for i in 0..self.state.nodes.len() {
-            if matches!(self.state.nodes[i].kind, NodeKind::Gateway | NodeKind::Explorer) {
+            if matches!(
+                self.state.nodes[i].kind,
+                NodeKind::Gateway | NodeKind::Explorer
+            ) {
                 self.wait_started(i)?;
             }
         }
@@ -436,17 +495,25 @@ impl Devnet {
                 .await
                 .map_err(|what| self.not_ready(what))?;
         }
-        let Settings { merchants, equity, .. } = options.settings;
+        let Settings {
+            merchants, equity, ..
+        } = options.settings;
         crate::merchants::set_up(&self.layout, merchants).await?;
-        if equity { crate::equity::set_up(&self.layout, merchants).await } else { Ok(()) }
+        if equity {
+            crate::equity::set_up(&self.layout, merchants).await
+        } else {
+            Ok(())
+        }
     }
 
     /// Fails if a node's process has exited during startup, since it will not restart by itself.
     fn fail_if_child_exited(&mut self) -> Result<(), DevnetError> {
         for child in &mut self.tied {
             if let Ok(Some(status)) = child.try_wait() {
-                let what =
-                    format!("the cluster failed to start: process {} exited with {status}", child.id());
+                let what = format!(
+                    "the cluster failed to start: process {} exited with {status}",
+                    child.id()
+                );
                 return Err(self.not_ready(what));
             }
         }
@@ -455,7 +522,11 @@ impl Devnet {
 
     fn not_ready(&self, what: String) -> DevnetError {
         let logs = self.layout.root().join("logs").display().to_string();
-        DevnetError::NotReady { what, seconds: READY.as_secs(), logs }
+        DevnetError::NotReady {
+            what,
+            seconds: READY.as_secs(),
+            logs,
+        }
     }
 }
 
@@ -466,7 +537,10 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
     if !status.pools.is_empty() {
         return Ok(());
     }
-    let usual = [Scheme::Replicated { copies: 3 }, Scheme::ReedSolomon { data: 4, parity: 2 }];
+    let usual = [
+        Scheme::Replicated { copies: 3 },
+        Scheme::ReedSolomon { data: 4, parity: 2 },
+    ];
     let fits = |scheme: &Scheme| status.nodes.len() >= scheme.width();
     let schemes = match options.schemes.is_empty() {
         true => usual.into_iter().filter(fits).collect(),
@@ -491,7 +565,9 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
         }
         NodeKind::DataNode { .. } => {
             let config = wmall_data_node::Config::load(&config).map_err(|e| failed(&e))?;
-            wmall_data_node::init(&config, false).map(|_| ()).map_err(|e| failed(&e))
+            wmall_data_node::init(&config, false)
+                .map(|_| ())
+                .map_err(|e| failed(&e))
         }
         // A validator was already initialized when its key was generated for the genesis.
         NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => Ok(()),
@@ -501,34 +577,60 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
 /// Validates `options`, and assigns names, zones and free ports to the nodes.
 pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     if !matches!(options.metadata, 1 | 3 | 5) {
-        let why = format!("a devnet needs 1, 3 or 5 metadata nodes, not {}", options.metadata);
+        let why = format!(
+            "a devnet needs 1, 3 or 5 metadata nodes, not {}",
+            options.metadata
+        );
         return Err(DevnetError::Plan(why));
     }
     if !matches!(options.validators, 0 | 4..=21) {
-        let why = format!("a devnet needs either no validators or 4 to 21, not {}", options.validators);
+        let why = format!(
+            "a devnet needs either no validators or 4 to 21, not {}",
+            options.validators
+        );
         return Err(DevnetError::Plan(why));
     }
     if options.data == 0 || options.data > 64 {
-        return Err(DevnetError::Plan(format!("a devnet needs 1 to 64 data nodes, not {}", options.data)));
+        return Err(DevnetError::Plan(format!(
+            "a devnet needs 1 to 64 data nodes, not {}",
+            options.data
+        )));
     }
-    let Settings { merchants, settlement_period, protocol, .. } = options.settings;
+    let Settings {
+        merchants,
+        settlement_period,
+        protocol,
+        ..
+    } = options.settings;
     if (merchants > 0 || settlement_period.is_some()) && (options.validators == 0 || protocol < 2) {
-        return Err(DevnetError::Plan("merchants need a chain of protocol 2; add --validators 4".into()));
+        return Err(DevnetError::Plan(
+            "merchants need a chain of protocol 2; add --validators 4".into(),
+        ));
     }
     if settlement_period.is_some_and(|period| !(10..=30 * 86_400).contains(&period.as_secs())) {
-        return Err(DevnetError::Plan("a devnet's settlement period is between 10 s and 30 days".into()));
+        return Err(DevnetError::Plan(
+            "a devnet's settlement period is between 10 s and 30 days".into(),
+        ));
     }
     if options.settings.equity && (merchants == 0 || protocol < 3) {
-        return Err(DevnetError::Plan("WMALL needs protocol 3 and merchants; add --merchants 2".into()));
+        return Err(DevnetError::Plan(
+            "WMALL needs protocol 3 and merchants; add --merchants 2".into(),
+        ));
     }
     if options.settings.channels > 0 && (options.validators == 0 || protocol < 3) {
-        return Err(DevnetError::Plan("channels need a chain of protocol 3; add --validators 4".into()));
+        return Err(DevnetError::Plan(
+            "channels need a chain of protocol 3; add --validators 4".into(),
+        ));
     }
     if options.explorer && options.validators == 0 {
-        return Err(DevnetError::Plan("the explorer needs a chain; add --validators 4".into()));
+        return Err(DevnetError::Plan(
+            "the explorer needs a chain; add --validators 4".into(),
+        ));
     }
     if options.gateways > 8 {
-        return Err(DevnetError::Plan("a devnet can have at most 8 gateways".into()));
+        return Err(DevnetError::Plan(
+            "a devnet can have at most 8 gateways".into(),
+        ));
     }
     let zones = options.zones.unwrap_or(options.data);
     if zones == 0 || zones > options.data {
@@ -540,7 +642,10 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     }
     let mut ports = Ports::new(options.ip);
     let mut port = || {
-        let failed = |source| DevnetError::Io { what: "cannot find a free port".into(), source };
+        let failed = |source| DevnetError::Io {
+            what: "cannot find a free port".into(),
+            source,
+        };
         ports.take().map_err(failed)
     };
     let name = |role: &str, i: u32| {
@@ -552,15 +657,29 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
         let join = port()?;
         // The dashboard uses plain HTTP, so enable it only on a loopback address.
         let dashboard = options.ip.is_loopback().then(&mut port).transpose()?;
-        let kind = NodeKind::MetadataNode { id: u64::from(i), join: join.into(), dashboard };
-        plans.push(NodePlan { name: name("metadata", i)?, kind, address: address.into(), ops: Some(ops) });
+        let kind = NodeKind::MetadataNode {
+            id: u64::from(i),
+            join: join.into(),
+            dashboard,
+        };
+        plans.push(NodePlan {
+            name: name("metadata", i)?,
+            kind,
+            address: address.into(),
+            ops: Some(ops),
+        });
     }
     for i in 1..=options.data {
         let (address, ops) = (port()?, port()?);
         let zone = format!("zone-{}", (i - 1) % zones + 1);
         let zone = ZoneName::new(zone).map_err(|e| DevnetError::Plan(e.to_string()))?;
         let kind = NodeKind::DataNode { zone };
-        plans.push(NodePlan { name: name("data", i)?, kind, address: address.into(), ops: Some(ops) });
+        plans.push(NodePlan {
+            name: name("data", i)?,
+            kind,
+            address: address.into(),
+            ops: Some(ops),
+        });
     }
     for chain in Chain::all(&options.settings) {
         for i in 1..=options.validators {

@@ -18,7 +18,13 @@ use crate::error::{DevnetError, at};
 use crate::layout::NodeKind;
 
 /// Seed and size in bytes of the sample files that are generated if the user supplies none.
-const GENERATED: [(u64, u64); 5] = [(1, 80), (2, 215_000), (3, 1_250_000), (4, 9_000_000), (5, 24_000_000)];
+const GENERATED: [(u64, u64); 5] = [
+    (1, 80),
+    (2, 215_000),
+    (3, 1_250_000),
+    (4, 9_000_000),
+    (5, 24_000_000),
+];
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -29,21 +35,38 @@ struct Stored {
 
 /// Runs the demo in `folder`, and deletes that directory afterwards if it was empty. If the cluster fails to start, the
 /// directory is kept for its logs.
-pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
+pub async fn run(
+    folder: &Path,
+    binary: &Path,
+    files: &[PathBuf],
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
     let started = Instant::now();
     let is_own = crate::layout::require_unused([folder.into()]).is_ok();
     fs::create_dir_all(folder).map_err(at(folder))?;
-    let files = if files.is_empty() { generate(folder)? } else { files.to_vec() };
+    let files = if files.is_empty() {
+        generate(folder)?
+    } else {
+        files.to_vec()
+    };
     say(
         "1. Starting a local cluster: 3 metadata nodes, 5 data nodes, 4 validators and a gateway, each in its \
          own process.",
     );
-    let mut options = UpOptions { validators: 4, gateways: 1, detach: false, ..UpOptions::default() };
+    let mut options = UpOptions {
+        validators: 4,
+        gateways: 1,
+        detach: false,
+        ..UpOptions::default()
+    };
     options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
     options.settings.merchants = 2;
     let up = Devnet::up_production(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| {
-        say(&format!("   The cluster failed to start. Its logs are under {}.", folder.display()))
+        say(&format!(
+            "   The cluster failed to start. Its logs are under {}.",
+            folder.display()
+        ))
     })?;
     let outcome = scenes(&mut devnet, &files, say).await;
     let down = devnet.down();
@@ -77,22 +100,34 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     say(&format!("   {}", store.status().await?.summary));
     say("2. Uploading files. Each is split into chunks, and every chunk is stored on three nodes:");
     let bucket = BucketName::new("blocks").map_err(|e| DevnetError::Plan(e.to_string()))?;
-    store.create_bucket(bucket.clone(), None, wmall_proto::pool::BucketRules::default()).await?;
+    store
+        .create_bucket(
+            bucket.clone(),
+            None,
+            wmall_proto::pool::BucketRules::default(),
+        )
+        .await?;
     let mut stored = Vec::new();
     for path in files {
         stored.push(put(&store, &bucket, path, say).await?);
     }
-    say("3. Listing the nodes that hold each chunk, and its redundancy grade (up to 3 chunks per file):");
+    say(
+        "3. Listing the nodes that hold each chunk, and its redundancy grade (up to 3 chunks per file):",
+    );
     show_places(&store, &stored, say).await?;
     let victim = first_primary(&store, &stored).await?;
-    say(&format!("4. Killing {victim} with SIGKILL to simulate a crash."));
+    say(&format!(
+        "4. Killing {victim} with SIGKILL to simulate a crash."
+    ));
     devnet.kill(&victim)?;
     say("5. Downloading every file while that node is down, and comparing it with the original:");
     for file in &stored {
         read_back(&store, file, say).await?;
     }
-    say("6. Verifying a Merkle proof that a chunk belongs to a file, using only the file's content ID \
-         (CID):");
+    say(
+        "6. Verifying a Merkle proof that a chunk belongs to a file, using only the file's content ID \
+         (CID):",
+    );
     prove(&store, &stored, say).await?;
     say("7. Making the bucket public, and fetching a block by its URL, as geth or curl would:");
     store.set_public(bucket.clone(), true).await?;
@@ -112,11 +147,21 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     crate::demo_points::scenes(devnet.layout(), say).await
 }
 
-async fn put(store: &Client, bucket: &BucketName, path: &Path, say: Say<'_>) -> Result<Stored, DevnetError> {
-    let name = path.file_name().map_or_else(|| "file".into(), |n| n.to_string_lossy().into_owned());
+async fn put(
+    store: &Client,
+    bucket: &BucketName,
+    path: &Path,
+    say: Say<'_>,
+) -> Result<Stored, DevnetError> {
+    let name = path
+        .file_name()
+        .map_or_else(|| "file".into(), |n| n.to_string_lossy().into_owned());
     let object = ObjectName::new(name.clone()).map_err(|e| DevnetError::Plan(e.to_string()))?;
-    let options =
-        PutOptions { ack: Ack::All, object: Some((bucket.clone(), object)), ..PutOptions::default() };
+    let options = PutOptions {
+        ack: Ack::All,
+        object: Some((bucket.clone(), object)),
+        ..PutOptions::default()
+    };
     let started = Instant::now();
     let mut file = File::open(path).await.map_err(at(path))?;
     let summary = store.put(&mut file, &options).await?;
@@ -127,7 +172,10 @@ async fn put(store: &Client, bucket: &BucketName, path: &Path, say: Say<'_>) -> 
         started.elapsed().as_secs_f64() * 1e3,
         summary.id
     ));
-    Ok(Stored { path: path.to_path_buf(), id: summary.id })
+    Ok(Stored {
+        path: path.to_path_buf(),
+        id: summary.id,
+    })
 }
 
 async fn show_places(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), DevnetError> {
@@ -152,7 +200,12 @@ async fn first_primary(store: &Client, stored: &[Stored]) -> Result<String, Devn
     for file in stored.iter().rev() {
         let (manifest, _) = store.manifest(&Source::File(file.id)).await?;
         for chunk in manifest.chunks().iter().take(1) {
-            if let Some(piece) = store.chunk(*chunk).await?.iter().find_map(|v| v.pieces.first()) {
+            if let Some(piece) = store
+                .chunk(*chunk)
+                .await?
+                .iter()
+                .find_map(|v| v.pieces.first())
+            {
                 return Ok(piece.node.to_string());
             }
         }
@@ -178,16 +231,24 @@ async fn read_back(store: &Client, file: &Stored, say: Say<'_>) -> Result<(), De
     }
     let name = file.path.file_name().unwrap_or_default().to_string_lossy();
     let ms = started.elapsed().as_secs_f64() * 1e3;
-    say(&format!("   {name}: {length} bytes, identical to the original ({ms:.0} ms)"));
+    say(&format!(
+        "   {name}: {length} bytes, identical to the original ({ms:.0} ms)"
+    ));
     Ok(())
 }
 
 async fn prove(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), DevnetError> {
-    let Some(file) = stored.last() else { return Ok(()) };
+    let Some(file) = stored.last() else {
+        return Ok(());
+    };
     let (manifest, _) = store.manifest(&Source::File(file.id)).await?;
     let number = manifest.chunks().len().saturating_sub(1);
-    let Some(proof) = manifest.prove(number) else { return Ok(()) };
-    proof.verify(file.id).map_err(|e| DevnetError::Node(e.to_string()))?;
+    let Some(proof) = manifest.prove(number) else {
+        return Ok(());
+    };
+    proof
+        .verify(file.id)
+        .map_err(|e| DevnetError::Node(e.to_string()))?;
     say(&format!(
         "   verified: chunk {number} (of {}, counted from 0) belongs to file {}",
         proof.count(),
@@ -203,22 +264,42 @@ async fn fetch(
     stored: &[Stored],
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
-    let gateway =
-        devnet.nodes().into_iter().map(|node| node.entry).find(|node| node.kind == NodeKind::Gateway);
-    let Some((gateway, file)) = gateway.zip(stored.first()) else { return Ok(()) };
+    let gateway = devnet
+        .nodes()
+        .into_iter()
+        .map(|node| node.entry)
+        .find(|node| node.kind == NodeKind::Gateway);
+    let Some((gateway, file)) = gateway.zip(stored.first()) else {
+        return Ok(());
+    };
     let name = file.path.file_name().unwrap_or_default().to_string_lossy();
-    let url = format!("http://{}/{bucket}/{}", gateway.address, wmall_gateway::encode_path(&name));
+    let url = format!(
+        "http://{}/{bucket}/{}",
+        gateway.address,
+        wmall_gateway::encode_path(&name)
+    );
     say(&format!("   GET {url}"));
     let get = move || -> Result<blake3::Hash, Box<dyn std::error::Error + Send + Sync>> {
-        let agent =
-            ureq::Agent::config_builder().proxy(None).timeout_global(Some(FETCH_TIMEOUT)).build().new_agent();
-        Ok(blake3::Hasher::new().update_reader(agent.get(url).call()?.into_body().into_reader())?.finalize())
+        let agent = ureq::Agent::config_builder()
+            .proxy(None)
+            .timeout_global(Some(FETCH_TIMEOUT))
+            .build()
+            .new_agent();
+        Ok(blake3::Hasher::new()
+            .update_reader(agent.get(url).call()?.into_body().into_reader())?
+            .finalize())
     };
-    let hash = tokio::task::spawn_blocking(get).await.map_err(Into::into).flatten();
-    let hash =
-        hash.map_err(|error| DevnetError::Node(format!("cannot fetch {name} from the gateway: {error}")))?;
+    let hash = tokio::task::spawn_blocking(get)
+        .await
+        .map_err(Into::into)
+        .flatten();
+    let hash = hash.map_err(|error| {
+        DevnetError::Node(format!("cannot fetch {name} from the gateway: {error}"))
+    })?;
     if hash != blake3::hash(&fs::read(&file.path).map_err(at(&file.path))?) {
-        return Err(DevnetError::Node(format!("the gateway's copy of {name} differs from the original")));
+        return Err(DevnetError::Node(format!(
+            "the gateway's copy of {name} differs from the original"
+        )));
     }
     say("   identical to the original; the gateway verified every byte against the content ID");
     Ok(())

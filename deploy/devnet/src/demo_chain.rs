@@ -35,12 +35,18 @@ async fn wait_for(
     let deadline = Instant::now() + LIMIT;
     loop {
         let all = chain.statuses().await;
-        if let Some(found) = all.into_iter().filter_map(|(_, status)| status.ok()).find(|status| fits(status))
+        if let Some(found) = all
+            .into_iter()
+            .filter_map(|(_, status)| status.ok())
+            .find(|status| fits(status))
         {
             return Ok(found);
         }
         if Instant::now() >= deadline {
-            return Err(failed(format!("timed out after {} s waiting for {what}", LIMIT.as_secs())));
+            return Err(failed(format!(
+                "timed out after {} s waiting for {what}",
+                LIMIT.as_secs()
+            )));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -48,50 +54,86 @@ async fn wait_for(
 
 /// Runs the chain part of the demo: writes files to the chain, kills the primary, wipes it and restores it
 /// from the archive, then verifies a block with a light client.
-pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
+pub(crate) async fn scenes(
+    devnet: &mut Devnet,
+    files: &[PathBuf],
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
     let chain = crate::merchants::connect(devnet.layout())?;
     let key = KeyFile::load(&devnet.layout().key("operator")).map_err(failed)?;
-    say("9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
-         cluster:");
+    say(
+        "9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
+         cluster:",
+    );
     let last = ingest(&chain, &key, files, say).await?;
-    let status = wait_for(&chain, "the blocks to be archived", |s| s.persisted_height >= last).await?;
-    let StatusView { height, persisted_height, view, validators, .. } = status;
-    say(&format!("   the ledger is at block {height}; blocks up to {persisted_height} are archived"));
+    let status = wait_for(&chain, "the blocks to be archived", |s| {
+        s.persisted_height >= last
+    })
+    .await?;
+    let StatusView {
+        height,
+        persisted_height,
+        view,
+        validators,
+        ..
+    } = status;
+    say(&format!(
+        "   the ledger is at block {height}; blocks up to {persisted_height} are archived"
+    ));
 
     let primary = |s: &StatusView| s.seat.map(u64::from) == Some(view % validators);
-    let name = wait_for(&chain, "the primary validator to respond", primary).await?.name;
+    let name = wait_for(&chain, "the primary validator to respond", primary)
+        .await?
+        .name;
     say(&format!(
         "10. Killing the primary (leading) validator, {name}, with SIGKILL. Another validator takes over:"
     ));
     devnet.kill(&name)?;
     let begun = Instant::now();
-    let body = Record { topic: "demo".into(), data: b"still here".to_vec() }.body();
-    let height = chain.act(&key, body).await.map_err(failed)?.header.sequence.0;
-    let now = wait_for(&chain, "a new primary to take over", |s| s.view > view).await?.view;
+    let body = Record {
+        topic: "demo".into(),
+        data: b"still here".to_vec(),
+    }
+    .body();
+    let height = chain
+        .act(&key, body)
+        .await
+        .map_err(failed)?
+        .header
+        .sequence
+        .0;
+    let now = wait_for(&chain, "a new primary to take over", |s| s.view > view)
+        .await?
+        .view;
     let ms = begun.elapsed().as_millis();
     say(&format!(
         "   a new primary took over (view {now}); the next transaction was final in block {height} after \
          {ms} ms"
     ));
 
-    say("11. Restarting the killed validator with only its key. It recovers from the archive and its \
-         peers:");
+    say(
+        "11. Restarting the killed validator with only its key. It recovers from the archive and its \
+         peers:",
+    );
     let begun = Instant::now();
     devnet.start(&name, true).await?;
-    let back =
-        wait_for(&chain, "the restarted validator to catch up", |s| s.name == name && s.height >= height)
-            .await?;
+    let back = wait_for(&chain, "the restarted validator to catch up", |s| {
+        s.name == name && s.height >= height
+    })
+    .await?;
     let ms = begun.elapsed().as_millis();
     // A starting validator adopts the archive's history before it turns to its peers.
     let archived = Some(back.height_from_archive).filter(|height| *height > 0);
-    let archived =
-        archived.ok_or_else(|| failed("the restarted validator recovered no blocks from the archive"))?;
+    let archived = archived
+        .ok_or_else(|| failed("the restarted validator recovered no blocks from the archive"))?;
     say(&format!(
         "   {name} caught up to block {height} in {ms} ms; blocks up to {archived} came from the archive"
     ));
 
-    say("12. Verifying a block as a light client, trusting only the ledger's genesis (its initial \
-         configuration):");
+    say(
+        "12. Verifying a block as a light client, trusting only the ledger's genesis (its initial \
+         configuration):",
+    );
     let (block, ends) = chain.export(height).await.map_err(failed)?;
     let mut light = LightClient::new(chain.genesis()).map_err(failed)?;
     let follow = |end: &CertifiedCheckpoint| light.follow(end, &Zip215);
@@ -116,12 +158,18 @@ async fn ingest(
     for path in files {
         let bytes = std::fs::metadata(path).map_or(0, |file| file.len());
         if total + bytes > MAX_INGEST_BYTES {
-            say(&format!("   {}: skipped to keep the demo short", name_of(path)));
+            say(&format!(
+                "   {}: skipped to keep the demo short",
+                name_of(path)
+            ));
             continue;
         }
         total += bytes;
         let begun = Instant::now();
-        let ingested = chain.ingest(key, path, &(Arc::new(|_| {}) as _)).await.map_err(failed)?;
+        let ingested = chain
+            .ingest(key, path, &(Arc::new(|_| {}) as _))
+            .await
+            .map_err(failed)?;
         let (first, end) = ingested.blocks.unwrap_or_default();
         last = last.max(end);
         let ms = begun.elapsed().as_millis();
@@ -135,5 +183,8 @@ async fn ingest(
 }
 
 fn name_of(path: &Path) -> String {
-    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    path.file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
 }

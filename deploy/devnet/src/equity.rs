@@ -28,7 +28,10 @@ const STAKE: u64 = 1_000_000 * ONE_WMALL;
 
 pub(crate) fn add_parameters(sections: &mut Sections) {
     for (module, name, value) in PARAMETERS {
-        sections.entry(module.into()).or_default().insert(name.into(), value.into());
+        sections
+            .entry(module.into())
+            .or_default()
+            .insert(name.into(), value.into());
     }
 }
 
@@ -37,16 +40,40 @@ pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetE
     let load = |name: &str| crate::merchants::key_of(layout, name);
     let (chain, operator) = (connect(layout)?, load("operator")?);
     let [financing, community, research, business, marketing, team] = [operator.account(); 6];
-    let beneficiaries = Beneficiaries { financing, community, research, business, marketing, team }.into();
-    let committee = Committee { keys: vec![operator.public()], threshold: 1 };
-    let decisions = [Act::Create { symbol: "WMALL".into(), beneficiaries, committee }, Act::List];
+    let beneficiaries = Beneficiaries {
+        financing,
+        community,
+        research,
+        business,
+        marketing,
+        team,
+    }
+    .into();
+    let committee = Committee {
+        keys: vec![operator.public()],
+        threshold: 1,
+    };
+    let decisions = [
+        Act::Create {
+            symbol: "WMALL".into(),
+            beneficiaries,
+            committee,
+        },
+        Act::List,
+    ];
     for (lane, decision) in (14..).zip(decisions) {
         decide(&chain, &operator, decision.body(), lane).await?;
     }
-    let outputs = (1..=merchants).map(|number| Ok((load(&format!("merchant-{number}"))?.account(), STAKE)));
+    let outputs =
+        (1..=merchants).map(|number| Ok((load(&format!("merchant-{number}"))?.account(), STAKE)));
     let (asset, outputs) = (
         chain.asset_by_symbol("WMALL").await.map_err(failed)?.id,
         outputs.collect::<Result<_, DevnetError>>()?,
     );
-    act(&chain, &operator, assets::Act::Transfer { asset, outputs }.body()).await
+    act(
+        &chain,
+        &operator,
+        assets::Act::Transfer { asset, outputs }.body(),
+    )
+    .await
 }

@@ -7,7 +7,9 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 pub enum DevnetError {
     /// The directory already contains a devnet.
-    #[error("{0} already contains a devnet; `wmall devnet down --dir {0}` deletes it and all its data")]
+    #[error(
+        "{0} already contains a devnet; `wmall devnet down --dir {0}` deletes it and all its data"
+    )]
     Exists(String),
     /// The directory contains no devnet.
     #[error("{0} contains no devnet; create one with `wmall devnet up --dir {0}`")]

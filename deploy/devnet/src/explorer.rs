@@ -19,14 +19,20 @@ pub(crate) fn options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
     }
     let operator = KeyFile::load(&layout.key("operator"));
     let auditor = operator.map(|key| format!("--auditor={}", key.account().address()));
-    [format!("--listen={}", node.ops), "--allow-plain-http".into(), format!("--mailbox-bucket={MAILBOX}")]
-        .into_iter()
-        .chain(auditor)
-        .collect()
+    [
+        format!("--listen={}", node.ops),
+        "--allow-plain-http".into(),
+        format!("--mailbox-bucket={MAILBOX}"),
+    ]
+    .into_iter()
+    .chain(auditor)
+    .collect()
 }
 
 pub(crate) fn write_url(layout: &Layout, nodes: &[NodeEntry]) -> Result<(), DevnetError> {
-    let Some(explorer) = nodes.iter().find(|node| node.kind == NodeKind::Explorer) else { return Ok(()) };
+    let Some(explorer) = nodes.iter().find(|node| node.kind == NodeKind::Explorer) else {
+        return Ok(());
+    };
     let path = layout.root().join(URL_FILE);
     std::fs::write(&path, format!("http://{}\n", explorer.ops)).map_err(at(&path))
 }
@@ -35,7 +41,14 @@ pub(crate) fn write_url(layout: &Layout, nodes: &[NodeEntry]) -> Result<(), Devn
 pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), DevnetError> {
     let bucket: BucketName = MAILBOX.parse().map_err(failed)?;
     match store
-        .create_bucket(bucket.clone(), None, BucketRules { undelete_ms: 0, ..BucketRules::default() })
+        .create_bucket(
+            bucket.clone(),
+            None,
+            BucketRules {
+                undelete_ms: 0,
+                ..BucketRules::default()
+            },
+        )
         .await
     {
         Err(known) if known.code() == ErrorCode::AlreadyExists => {}
@@ -44,8 +57,10 @@ pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), Dev
     if !store.lifecycle(bucket.clone()).await?.is_empty() {
         return Ok(());
     }
-    let objects =
-        Selection { prefix: wmall_mail::MESSAGES_PREFIX.into(), older_than_ms: 90 * wmall_ledger::DAY_MS };
+    let objects = Selection {
+        prefix: wmall_mail::MESSAGES_PREFIX.into(),
+        older_than_ms: 90 * wmall_ledger::DAY_MS,
+    };
     let rule = LifecycleRule {
         id: "messages".into(),
         objects,

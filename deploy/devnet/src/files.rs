@@ -19,7 +19,11 @@ use crate::settings::{NODE_LIFETIME, Settings};
 const USER_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 /// Creates the cluster CA and all identities and configuration files under `root`.
-pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Result<Layout, DevnetError> {
+pub fn write_cluster(
+    root: &Path,
+    nodes: &[NodePlan],
+    settings: &Settings,
+) -> Result<Layout, DevnetError> {
     fs::create_dir_all(root).map_err(at(root))?;
     let root = root.canonicalize().map_err(at(root))?;
     let layout = Layout::new(&root);
@@ -27,12 +31,17 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
     // The CA may have been moved offline. If it is here, `create_authority` rejects the directory.
     if !root.join("ca/ca.key").exists() {
         crate::layout::require_unused(
-            nodes.iter().map(|node| layout.node(&node.name)).chain([root.join("identities")]),
+            nodes
+                .iter()
+                .map(|node| layout.node(&node.name))
+                .chain([root.join("identities")]),
         )?;
     }
     let issuer = create_authority(&root.join("ca"), cluster)?;
-    let metadata: Vec<&NodePlan> =
-        nodes.iter().filter(|n| matches!(n.kind, NodeKind::MetadataNode { .. })).collect();
+    let metadata: Vec<&NodePlan> = nodes
+        .iter()
+        .filter(|n| matches!(n.kind, NodeKind::MetadataNode { .. }))
+        .collect();
     for node in nodes {
         let identity = layout.node(&node.name).join("identity");
         let config = layout.config(&node.name, &node.kind);
@@ -53,11 +62,17 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
             }
             NodeKind::Explorer => {
                 fs::create_dir_all(layout.node(&node.name)).map_err(at(&config))?;
-                let client =
-                    wmall_client::ClientConfig::new("../../identities/admin".into(), addresses(&metadata));
+                let client = wmall_client::ClientConfig::new(
+                    "../../identities/admin".into(),
+                    addresses(&metadata),
+                );
                 write(
                     &config,
-                    wmall_client::ClientConfig { chain: chain_config(&layout, nodes), ..client }.to_text(),
+                    wmall_client::ClientConfig {
+                        chain: chain_config(&layout, nodes),
+                        ..client
+                    }
+                    .to_text(),
                 )?;
             }
             NodeKind::MetadataNode { .. } => {
@@ -67,22 +82,37 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
                 let mut raw = metadata_config(node, &metadata, settings);
                 if let Some(dashboard) = &mut raw.dashboard {
                     dashboard.chain = chain_config(&layout, nodes);
-                    dashboard.store = settings.dashboard_downloads.then(|| "../../client.toml".into());
+                    dashboard.store = settings
+                        .dashboard_downloads
+                        .then(|| "../../client.toml".into());
                 }
                 write(&config, raw.to_text())?;
             }
             NodeKind::DataNode { zone } => {
                 issue(Role::Data)?;
-                write(&config, data_config(node, zone, &metadata, settings).to_text())?;
+                write(
+                    &config,
+                    data_config(node, zone, &metadata, settings).to_text(),
+                )?;
             }
         }
     }
-    for (role, name) in [(Role::Admin, "admin"), (Role::Client, "client"), (Role::Viewer, "viewer")] {
+    for (role, name) in [
+        (Role::Admin, "admin"),
+        (Role::Client, "client"),
+        (Role::Viewer, "viewer"),
+    ] {
         let name = NodeName::new(name).map_err(|e| DevnetError::Plan(e.to_string()))?;
-        issuer.issue(&root.join("identities").join(role.as_str()), role, &name, USER_LIFETIME)?;
+        issuer.issue(
+            &root.join("identities").join(role.as_str()),
+            role,
+            &name,
+            USER_LIFETIME,
+        )?;
     }
     // Use relative paths, so that the directory still works after it is copied.
-    let mut client = wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
+    let mut client =
+        wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
     client.chain = write_chain(&layout, nodes, (settings, &addresses(&metadata)))?;
     write(&layout.client(), client.to_text())?;
     Ok(layout)
@@ -94,25 +124,35 @@ fn metadata_config(
     settings: &Settings,
 ) -> wmall_metadata_node::RawConfig {
     let member = |n: &&NodePlan| match n.kind {
-        NodeKind::MetadataNode { id, .. } => {
-            Some(wmall_metadata_node::MemberEntry { id, name: n.name.clone(), address: n.address.clone() })
-        }
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {
-            None
-        }
+        NodeKind::MetadataNode { id, .. } => Some(wmall_metadata_node::MemberEntry {
+            id,
+            name: n.name.clone(),
+            address: n.address.clone(),
+        }),
+        NodeKind::DataNode { .. }
+        | NodeKind::Validator { .. }
+        | NodeKind::Gateway
+        | NodeKind::Explorer => None,
     };
     let members = metadata.iter().filter_map(member).collect();
     let life_ms = settings.certificate_life.as_millis() as u64;
     let (join, dashboard) = match &node.kind {
-        NodeKind::MetadataNode { join, dashboard, .. } => (Some(join), *dashboard),
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {
-            (None, None)
-        }
+        NodeKind::MetadataNode {
+            join, dashboard, ..
+        } => (Some(join), *dashboard),
+        NodeKind::DataNode { .. }
+        | NodeKind::Validator { .. }
+        | NodeKind::Gateway
+        | NodeKind::Explorer => (None, None),
     };
-    let defaults = wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
+    let defaults =
+        wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
     // User certificates keep their longer default validity, unless a custom validity period was requested.
-    let user_ms =
-        if settings.certificate_life == NODE_LIFETIME { defaults.user_certificate_ms } else { life_ms };
+    let user_ms = if settings.certificate_life == NODE_LIFETIME {
+        defaults.user_certificate_ms
+    } else {
+        life_ms
+    };
     wmall_metadata_node::RawConfig {
         join_listen: join.map(Address::to_bind),
         node_certificate_ms: life_ms,
@@ -128,7 +168,13 @@ fn metadata_config(
 }
 
 fn addresses(metadata: &[&NodePlan]) -> Vec<MetadataAddress> {
-    metadata.iter().map(|n| MetadataAddress { name: n.name.clone(), address: n.address.clone() }).collect()
+    metadata
+        .iter()
+        .map(|n| MetadataAddress {
+            name: n.name.clone(),
+            address: n.address.clone(),
+        })
+        .collect()
 }
 
 fn data_config(
@@ -149,14 +195,26 @@ fn data_config(
         advertise: (Address::from(listen) != node.address).then(|| node.address.clone()),
         scrub_pass_ms: settings.scrub_pass.as_millis() as u64,
         ops: node.ops.map(OpsConfig::at),
-        ..wmall_data_node::RawConfig::new(node.name.clone(), zone.clone(), listen, addresses(metadata), disks)
+        ..wmall_data_node::RawConfig::new(
+            node.name.clone(),
+            zone.clone(),
+            listen,
+            addresses(metadata),
+            disks,
+        )
     }
 }
 
 /// Rewrites a metadata node's configuration with a new Raft id, and sets it to wait until it is added to the
 /// cluster.
-pub(crate) fn rejoin_config(layout: &Layout, name: &NodeName, kind: &NodeKind) -> Result<(), DevnetError> {
-    let NodeKind::MetadataNode { id, .. } = *kind else { return Ok(()) };
+pub(crate) fn rejoin_config(
+    layout: &Layout,
+    name: &NodeName,
+    kind: &NodeKind,
+) -> Result<(), DevnetError> {
+    let NodeKind::MetadataNode { id, .. } = *kind else {
+        return Ok(());
+    };
     let path = layout.config(name, kind);
     let text = fs::read_to_string(&path).map_err(at(&path))?;
     let mut config: wmall_metadata_node::RawConfig =
@@ -188,7 +246,11 @@ mod tests {
             plan(
                 "metadata-1",
                 "meta-1.storage:7400",
-                NodeKind::MetadataNode { id: 1, join, dashboard: None },
+                NodeKind::MetadataNode {
+                    id: 1,
+                    join,
+                    dashboard: None,
+                },
             ),
             plan("data-1", "data-1.storage:7500", NodeKind::DataNode { zone }),
         ]
@@ -200,21 +262,34 @@ mod tests {
         let plans = plans();
         let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
         let here = folder.path().display().to_string();
-        let files = plans.iter().map(|plan| layout.config(&plan.name, &plan.kind)).chain([layout.client()]);
+        let files = plans
+            .iter()
+            .map(|plan| layout.config(&plan.name, &plan.kind))
+            .chain([layout.client()]);
         for file in files {
             let text = fs::read_to_string(&file).unwrap();
-            assert!(text.lines().count() < 20 && !text.contains(&here), "{}:\n{text}", file.display());
+            assert!(
+                text.lines().count() < 20 && !text.contains(&here),
+                "{}:\n{text}",
+                file.display()
+            );
         }
         let load = |i: usize| layout.config(&plans[i].name, &plans[i].kind);
         let metadata = wmall_metadata_node::Config::load(&load(0)).unwrap();
         let data = wmall_data_node::Config::load(&load(1)).unwrap();
         assert_eq!(metadata.address.to_string(), "meta-1.storage:7400");
-        assert_eq!(metadata.join_address.unwrap().to_string(), "meta-1.storage:8400");
+        assert_eq!(
+            metadata.join_address.unwrap().to_string(),
+            "meta-1.storage:8400"
+        );
         assert_eq!(
             (data.raw.address().to_string(), data.raw.listen.port()),
             ("data-1.storage:7500".into(), 7500)
         );
-        assert!(metadata.raw.identity_dir.exists() && data.raw.identity_dir.exists(), "beside the file");
+        assert!(
+            metadata.raw.identity_dir.exists() && data.raw.identity_dir.exists(),
+            "beside the file"
+        );
     }
 
     #[test]
@@ -223,9 +298,18 @@ mod tests {
         let member = |id: u64| {
             let (name, port) = (format!("metadata-{id}"), 7000 + id as u16);
             let join = ([127, 0, 0, 1], port + 1000).into();
-            let kind = NodeKind::MetadataNode { id, join, dashboard: http };
+            let kind = NodeKind::MetadataNode {
+                id,
+                join,
+                dashboard: http,
+            };
             let address = ([127, 0, 0, 1], port).into();
-            NodePlan { name: NodeName::new(name).unwrap(), kind, address, ops: http }
+            NodePlan {
+                name: NodeName::new(name).unwrap(),
+                kind,
+                address,
+                ops: http,
+            }
         };
         let (folder, plans) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(member));
         let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
@@ -238,7 +322,10 @@ mod tests {
             all.push(key.clone());
             match value {
                 Value::Table(inside) => keys(inside, all),
-                Value::Array(items) => items.iter().filter_map(Value::as_table).for_each(|t| keys(t, all)),
+                Value::Array(items) => items
+                    .iter()
+                    .filter_map(Value::as_table)
+                    .for_each(|t| keys(t, all)),
                 _ => {}
             }
         }
@@ -249,9 +336,21 @@ mod tests {
         let plans = plans();
         let (metadata, settings) = ([&plans[0]], Settings::default());
         let address = || Some(plans[0].address.clone());
-        let tls = || Some(TlsFiles { certificate: "x".into(), key: "x".into(), callers: None });
+        let tls = || {
+            Some(TlsFiles {
+                certificate: "x".into(),
+                key: "x".into(),
+                callers: None,
+            })
+        };
         let listen = ([127, 0, 0, 1], 1).into();
-        let ops = || Some(OpsConfig { listen, tls: tls(), token: Some("x".into()) });
+        let ops = || {
+            Some(OpsConfig {
+                listen,
+                tls: tls(),
+                token: Some("x".into()),
+            })
+        };
         let mut one = metadata_config(&plans[0], &metadata, &settings);
         (one.advertise, one.join_advertise, one.ops, one.seeds) =
             (address(), address(), ops(), addresses(&metadata));
@@ -268,7 +367,10 @@ mod tests {
         let mut other = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
         (other.advertise, other.ops) = (address(), ops());
         let client = wmall_client::ClientConfig::new("x".into(), addresses(&metadata));
-        let client = wmall_client::ClientConfig { chain: chain(), ..client };
+        let client = wmall_client::ClientConfig {
+            chain: chain(),
+            ..client
+        };
         let own = ([127, 0, 0, 1], 1).into();
         let validator = wmall_chain::RawConfig {
             rpc: Some(wmall_chain::RpcConfig {
@@ -292,7 +394,14 @@ mod tests {
             keys(&table.unwrap(), &mut all);
         }
         let documented = include_str!("../../../docs/configuration.md");
-        let missing: Vec<&String> = all.iter().filter(|key| !documented.contains(key.as_str())).collect();
-        assert!(missing.is_empty() && all.len() > 50, "{missing:?} of {}", all.len());
+        let missing: Vec<&String> = all
+            .iter()
+            .filter(|key| !documented.contains(key.as_str()))
+            .collect();
+        assert!(
+            missing.is_empty() && all.len() > 50,
+            "{missing:?} of {}",
+            all.len()
+        );
     }
 }

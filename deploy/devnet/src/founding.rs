@@ -32,15 +32,27 @@ pub fn write_validator(
 /// validators need.
 pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>, DevnetError> {
     const UNDELETE_MS: u64 = 600_000;
-    let (long, short) = (long_bucket(chain).map_err(failed)?, short_bucket(chain).map_err(failed)?);
-    let kept = BucketRules { retention_ms: RETAIN_FOREVER_MS, ..BucketRules::default() };
-    let passing = BucketRules { undelete_ms: UNDELETE_MS, ..BucketRules::default() };
+    let (long, short) = (
+        long_bucket(chain).map_err(failed)?,
+        short_bucket(chain).map_err(failed)?,
+    );
+    let kept = BucketRules {
+        retention_ms: RETAIN_FOREVER_MS,
+        ..BucketRules::default()
+    };
+    let passing = BucketRules {
+        undelete_ms: UNDELETE_MS,
+        ..BucketRules::default()
+    };
     for (bucket, rules) in [(&long, kept), (&short, passing)] {
         match store.create_bucket(bucket.clone(), None, rules).await {
             Err(error) if error.code() == ErrorCode::AlreadyExists => {}
             created => created?,
         }
     }
-    let scope = |bucket| Scope { bucket: Some(bucket), access: Access::Write };
+    let scope = |bucket| Scope {
+        bucket: Some(bucket),
+        access: Access::Write,
+    };
     Ok(vec![scope(long), scope(short)])
 }

@@ -19,10 +19,18 @@ pub(crate) async fn write_env(
     layout: &Layout,
     nodes: &[NodeEntry],
 ) -> Result<(), DevnetError> {
-    let Some(gateway) = nodes.iter().find(|node| node.kind == NodeKind::Gateway) else { return Ok(()) };
+    let Some(gateway) = nodes.iter().find(|node| node.kind == NodeKind::Gateway) else {
+        return Ok(());
+    };
     let name = NodeName::new("s3").map_err(|e| DevnetError::Plan(e.to_string()))?;
     store
-        .set_scopes(User { name: name.clone(), scopes: vec![Scope { bucket: None, access: Access::Admin }] })
+        .set_scopes(User {
+            name: name.clone(),
+            scopes: vec![Scope {
+                bucket: None,
+                access: Access::Admin,
+            }],
+        })
         .await?;
     let (id, secret) = store.create_key(name, Vec::new(), None).await?;
     let text = format!(
@@ -31,6 +39,12 @@ pub(crate) async fn write_env(
         secret.expose()
     );
     let path = layout.root().join(ENV_FILE);
-    let file = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&path);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(at(&path))
+    let file = std::fs::File::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&path);
+    file.and_then(|mut file| file.write_all(text.as_bytes()))
+        .map_err(at(&path))
 }

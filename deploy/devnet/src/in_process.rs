@@ -35,7 +35,11 @@ impl InProcess {
             init_node(&layout, plan)?;
             run_node(&layout, plan, &shutdown, &mut nodes)?;
         }
-        let mut cluster = Self { layout, shutdown, nodes };
+        let mut cluster = Self {
+            layout,
+            shutdown,
+            nodes,
+        };
         let ready = cluster.wait_ready(options).await;
         match ready {
             Ok(()) => Ok(cluster),
@@ -58,7 +62,9 @@ impl InProcess {
                 Err(_) => {}
             }
         };
-        wait_for_nodes(&store, options.data as usize, deadline).await.map_err(DevnetError::Node)?;
+        wait_for_nodes(&store, options.data as usize, deadline)
+            .await
+            .map_err(DevnetError::Node)?;
         make_pools(&store, options).await?;
         store.close().await;
         Ok(())
@@ -88,7 +94,11 @@ fn run_node(
     shutdown: &Shutdown,
     nodes: &mut JoinSet<Result<(), String>>,
 ) -> Result<(), DevnetError> {
-    let (path, shutdown, name) = (layout.config(&plan.name, &plan.kind), shutdown.clone(), plan.name.clone());
+    let (path, shutdown, name) = (
+        layout.config(&plan.name, &plan.kind),
+        shutdown.clone(),
+        plan.name.clone(),
+    );
     match plan.kind {
         NodeKind::MetadataNode { .. } => {
             let config = wmall_metadata_node::Config::load(&path);
@@ -107,7 +117,10 @@ fn run_node(
             });
         }
         NodeKind::Gateway | NodeKind::Explorer => {
-            return Err(DevnetError::Plan(format!("{} needs a process of its own", plan.name)));
+            return Err(DevnetError::Plan(format!(
+                "{} needs a process of its own",
+                plan.name
+            )));
         }
         NodeKind::DataNode { .. } => {
             let config = wmall_data_node::Config::load(&path);

@@ -77,7 +77,9 @@ pub struct Layout {
 impl Layout {
     /// Creates the layout for the directory `root`.
     pub fn new(root: &Path) -> Self {
-        Self { root: root.to_path_buf() }
+        Self {
+            root: root.to_path_buf(),
+        }
     }
 
     /// Returns the cluster's root directory.

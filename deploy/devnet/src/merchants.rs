@@ -31,7 +31,9 @@ const RATE_VALID_MS: u64 = 90 * 86_400_000;
 
 /// Returns the modules' sections of the devnet's genesis.
 pub(crate) fn sections(settings: &Settings) -> Sections {
-    let of = |period: Duration| ["period_s", "dispute_s"].map(|name| (name.into(), period.as_secs().into()));
+    let of = |period: Duration| {
+        ["period_s", "dispute_s"].map(|name| (name.into(), period.as_secs().into()))
+    };
     settings
         .settlement_period
         .map(|period| ("settlement".into(), of(period).into_iter().collect()))
@@ -46,7 +48,11 @@ pub(crate) fn connect(layout: &Layout) -> Result<ChainClient, DevnetError> {
 
 /// Connects with a party's own token, if the devnet has tokens.
 pub(crate) fn connect_as(layout: &Layout, party: &str) -> Result<ChainClient, DevnetError> {
-    if layout.is_production() { open(&layout.party(party).join("client.toml")) } else { connect(layout) }
+    if layout.is_production() {
+        open(&layout.party(party).join("client.toml"))
+    } else {
+        connect(layout)
+    }
 }
 
 pub(crate) fn key_of(layout: &Layout, party: &str) -> Result<KeyFile, DevnetError> {
@@ -55,8 +61,13 @@ pub(crate) fn key_of(layout: &Layout, party: &str) -> Result<KeyFile, DevnetErro
 
 fn open(file: &std::path::Path) -> Result<ChainClient, DevnetError> {
     let config = ClientConfig::load(file).map_err(failed)?;
-    ChainClient::new(&config.chain.ok_or_else(|| failed("the devnet has no chain"))?, Duration::from_secs(60))
-        .map_err(failed)
+    ChainClient::new(
+        &config
+            .chain
+            .ok_or_else(|| failed("the devnet has no chain"))?,
+        Duration::from_secs(60),
+    )
+    .map_err(failed)
 }
 
 fn succeeded(proven: FinalReceipt) -> Result<(), DevnetError> {
@@ -93,18 +104,32 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
     let new_key = |name: &str| crate::production::new_party(layout, name, name == "arbiter");
     let admit = |key: &KeyFile, name: &str, role: Role| {
         let deposit = if role == Role::Merchant { DEPOSIT } else { 0 };
-        members::Act::Admit { account: key.account(), name: name.into(), roles: vec![role], deposit }.body()
+        members::Act::Admit {
+            account: key.account(),
+            name: name.into(),
+            roles: vec![role],
+            deposit,
+        }
+        .body()
     };
     let gateway = new_key("gateway")?;
-    let shops =
-        (1..=count).zip(SHOPS).map(|(number, shop)| Ok((new_key(&format!("merchant-{number}"))?, shop)));
+    let shops = (1..=count)
+        .zip(SHOPS)
+        .map(|(number, shop)| Ok((new_key(&format!("merchant-{number}"))?, shop)));
     let shops = shops.collect::<Result<Vec<_>, DevnetError>>()?;
     let mut decisions = vec![
-        reserve::Act::Open { symbol: "POINT".into() }.body(),
+        reserve::Act::Open {
+            symbol: "POINT".into(),
+        }
+        .body(),
         admit(&gateway, "Gateway", Role::Gateway),
         admit(&new_key("arbiter")?, "Arbiter", Role::Arbiter),
     ];
-    decisions.extend(shops.iter().map(|(key, (name, ..))| admit(key, name, Role::Merchant)));
+    decisions.extend(
+        shops
+            .iter()
+            .map(|(key, (name, ..))| admit(key, name, Role::Merchant)),
+    );
     // Each decision has its own nonce lane, so a validator that lags cannot report a stale nonce.
     for (lane, body) in (1..MAX_LANES as u8).zip(decisions) {
         decide(&chain, &council, body, lane).await?;
@@ -118,9 +143,25 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
         };
         act(&chain, &gateway, money.body()).await?;
         for body in [
-            settlement::Act::Deposit { merchant, units: DEPOSIT, reference: String::new() }.body(),
-            points::Act::Create { symbol: symbol.into(), name: name.into(), decimals: 0, fingerprint }.body(),
-            exchange::Act::SetRate { merchant, price, valid_for_ms: RATE_VALID_MS }.body(),
+            settlement::Act::Deposit {
+                merchant,
+                units: DEPOSIT,
+                reference: String::new(),
+            }
+            .body(),
+            points::Act::Create {
+                symbol: symbol.into(),
+                name: name.into(),
+                decimals: 0,
+                fingerprint,
+            }
+            .body(),
+            exchange::Act::SetRate {
+                merchant,
+                price,
+                valid_for_ms: RATE_VALID_MS,
+            }
+            .body(),
         ] {
             act(&chain, &key, body).await?;
         }

@@ -28,10 +28,19 @@ impl Launch<'_> {
         if let Some(folder) = self.log.parent() {
             fs::create_dir_all(folder).map_err(at(folder))?;
         }
-        let log = File::options().create(true).append(true).open(&self.log).map_err(at(&self.log))?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(&self.log)
+            .map_err(at(&self.log))?;
         let errors = log.try_clone().map_err(at(&self.log))?;
         let mut command = Command::new(self.binary);
-        command.arg(self.command).arg("run").arg("--config").arg(&self.config).args(&self.options);
+        command
+            .arg(self.command)
+            .arg("run")
+            .arg("--config")
+            .arg(&self.config)
+            .args(&self.options);
         if self.tied {
             command.arg("--exit-with-parent").stdin(Stdio::piped());
         } else {
@@ -52,7 +61,8 @@ pub(crate) fn is_running(pid: u32, config: &Path) -> bool {
 
 /// Returns whether a NUL-separated command line has `config` as an argument.
 fn names(line: &[u8], config: &Path) -> bool {
-    line.split(|&b| b == 0).any(|arg| arg == config.as_os_str().as_encoded_bytes())
+    line.split(|&b| b == 0)
+        .any(|arg| arg == config.as_os_str().as_encoded_bytes())
 }
 
 /// Sends a signal to process `pid`, if it is still running with `config`.
@@ -68,14 +78,21 @@ pub(crate) fn signal(pid: u32, config: &Path, signal: Signal) {
 /// Returns whether the process has fully exited and released its sockets and locks. An exiting process loses
 /// its command line before it closes its files.
 fn is_gone(pid: u32, config: &Path) -> bool {
-    let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { return true };
+    let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
+        return true;
+    };
     // The state follows the process name, which is in parentheses and may contain any character.
-    let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
-    let Ok(line) = fs::read(format!("/proc/{pid}/cmdline")) else { return true };
+    let state = stat
+        .rsplit_once(") ")
+        .and_then(|(_, rest)| rest.chars().next());
+    let Ok(line) = fs::read(format!("/proc/{pid}/cmdline")) else {
+        return true;
+    };
     // The main thread may exit before the others, which keep the files open.
     let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
     // Use a single read of the command line: it can become empty at any moment, while files are still open.
-    (matches!(state, Some('Z' | 'X')) && threads <= 1) || (!line.is_empty() && !names(&line, config))
+    (matches!(state, Some('Z' | 'X')) && threads <= 1)
+        || (!line.is_empty() && !names(&line, config))
 }
 
 /// Waits until the process has fully exited. Returns false on timeout.

@@ -14,14 +14,22 @@ use crate::error::{DevnetError, at, failed};
 use crate::layout::{Layout, NodeKind, NodePlan, write};
 
 fn write_private(path: &Path, text: &str) -> Result<(), DevnetError> {
-    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(at(path))
+    let file = fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path);
+    file.and_then(|mut file| file.write_all(text.as_bytes()))
+        .map_err(at(path))
 }
 
 fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<(), DevnetError> {
     write_private(
         file,
-        &format!("{}\n", Token::add_with_role(&root.join("rpc/tokens"), name, role).map_err(failed)?),
+        &format!(
+            "{}\n",
+            Token::add_with_role(&root.join("rpc/tokens"), name, role).map_err(failed)?
+        ),
     )
 }
 
@@ -31,14 +39,32 @@ pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError
     crate::layout::require_unused([directory.clone(), root.join("parties")])?;
     fs::create_dir_all(&directory).map_err(at(&directory))?;
     let host = |node: &NodePlan| {
-        if let NodeKind::Validator { rpc } = node.kind { Some(rpc.ip().to_string()) } else { None }
+        if let NodeKind::Validator { rpc } = node.kind {
+            Some(rpc.ip().to_string())
+        } else {
+            None
+        }
     };
     let certified =
-        rcgen::generate_simple_self_signed(Vec::from_iter(nodes.iter().filter_map(host))).map_err(failed)?;
+        rcgen::generate_simple_self_signed(Vec::from_iter(nodes.iter().filter_map(host)))
+            .map_err(failed)?;
     write_private(&directory.join("rpc.pem"), &certified.cert.pem())?;
-    write_private(&directory.join("rpc.key"), &certified.signing_key.serialize_pem())?;
-    add_token(root, "node-operator", TokenRole::Operator, &directory.join("operator.token"))?;
-    add_token(root, "monitoring", TokenRole::Auditor, &directory.join("auditor.token"))
+    write_private(
+        &directory.join("rpc.key"),
+        &certified.signing_key.serialize_pem(),
+    )?;
+    add_token(
+        root,
+        "node-operator",
+        TokenRole::Operator,
+        &directory.join("operator.token"),
+    )?;
+    add_token(
+        root,
+        "monitoring",
+        TokenRole::Auditor,
+        &directory.join("auditor.token"),
+    )
 }
 
 /// Creates a party's directory with a token for its account alone, and returns its `client.toml`. A staff token also
@@ -54,25 +80,43 @@ pub fn add_party(
     is_staff: bool,
 ) -> Result<PathBuf, DevnetError> {
     if !layout.is_production() {
-        return Err(DevnetError::Plan("only a devnet from `devnet up --production` has parties".into()));
+        return Err(DevnetError::Plan(
+            "only a devnet from `devnet up --production` has parties".into(),
+        ));
     }
     wmall_proto::NodeName::new(name).map_err(|why| DevnetError::Plan(why.to_string()))?;
     let directory = layout.party(name);
     crate::layout::require_unused([directory.join("rpc.token")])?;
     fs::create_dir_all(&directory).map_err(at(&directory))?;
-    let role = if is_staff { TokenRole::Staff(account) } else { TokenRole::Holder(account) };
+    let role = if is_staff {
+        TokenRole::Staff(account)
+    } else {
+        TokenRole::Holder(account)
+    };
     add_token(layout.root(), name, role, &directory.join("rpc.token"))?;
-    let channels =
-        (1..).map(|number| layout.channel(&format!("channel-{number}"))).take_while(|file| file.exists());
+    let channels = (1..)
+        .map(|number| layout.channel(&format!("channel-{number}")))
+        .take_while(|file| file.exists());
     for source in [layout.client()].into_iter().chain(channels) {
-        let ClientConfig { metadata, mut chain, .. } =
-            ClientConfig::load(&source.canonicalize().map_err(at(&source))?).map_err(failed)?;
+        let ClientConfig {
+            metadata,
+            mut chain,
+            ..
+        } = ClientConfig::load(&source.canonicalize().map_err(at(&source))?).map_err(failed)?;
         if let Some(chain) = &mut chain {
-            chain.access =
-                Some(ChainAccess { authorities: "../../rpc/rpc.pem".into(), token: "rpc.token".into() });
+            chain.access = Some(ChainAccess {
+                authorities: "../../rpc/rpc.pem".into(),
+                token: "rpc.token".into(),
+            });
         }
-        let config = ClientConfig { chain, ..ClientConfig::new("../../identities/client".into(), metadata) };
-        write(&directory.join(source.file_name().unwrap_or_default()), config.to_text())?;
+        let config = ClientConfig {
+            chain,
+            ..ClientConfig::new("../../identities/client".into(), metadata)
+        };
+        write(
+            &directory.join(source.file_name().unwrap_or_default()),
+            config.to_text(),
+        )?;
     }
     Ok(directory.join("client.toml"))
 }
@@ -92,6 +136,14 @@ pub fn new_party(layout: &Layout, name: &str, is_staff: bool) -> Result<KeyFile,
 
 /// Lets the store identity that the parties share read and write objects. It cannot administer the cluster.
 pub(crate) async fn admit_parties(store: &wmall_client::Client) -> Result<(), DevnetError> {
-    let scopes = vec![Scope { bucket: None, access: Access::Write }];
-    Ok(store.set_scopes(User { name: "client".parse().map_err(failed)?, scopes }).await?)
+    let scopes = vec![Scope {
+        bucket: None,
+        access: Access::Write,
+    }];
+    Ok(store
+        .set_scopes(User {
+            name: "client".parse().map_err(failed)?,
+            scopes,
+        })
+        .await?)
 }

@@ -12,7 +12,10 @@ const RULES: &str = include_str!("../../prometheus/wmall.rules.yml");
 
 /// Writes the Prometheus configuration and rules.
 pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetError> {
-    let targets = nodes.iter().filter_map(|node| node.ops).map(|address| format!("'{address}'"));
+    let targets = nodes
+        .iter()
+        .filter_map(|node| node.ops)
+        .map(|address| format!("'{address}'"));
     let config = format!(
         "# prometheus --config.file=prometheus.yml\n\
          global: {{ scrape_interval: 5s, evaluation_interval: 5s }}\n\

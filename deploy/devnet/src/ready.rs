@@ -6,7 +6,11 @@ use wmall_client::Client;
 use wmall_proto::status::NodeState;
 
 /// Waits until `data` data nodes are up.
-pub(crate) async fn wait_for_nodes(store: &Client, data: usize, deadline: Instant) -> Result<(), String> {
+pub(crate) async fn wait_for_nodes(
+    store: &Client,
+    data: usize,
+    deadline: Instant,
+) -> Result<(), String> {
     loop {
         let seen = match store.status().await {
             Ok(status) => status.nodes.iter().filter(|n| heard(n)).count(),

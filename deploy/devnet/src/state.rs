@@ -77,13 +77,20 @@ impl StateLock {
         let path = folder.join(LOCK_FILE);
         let deadline = Instant::now() + WAIT;
         loop {
-            let file = File::options().create(true).truncate(false).write(true).open(&path);
+            let file = File::options()
+                .create(true)
+                .truncate(false)
+                .write(true)
+                .open(&path);
             let file = file.map_err(at(&path))?;
             match flock(&file, FlockOperation::NonBlockingLockExclusive) {
                 // If `down` unlinked the lock file after it was opened, the lock protects nothing. Retry in
                 // that case.
                 Ok(()) if file.metadata().map_err(at(&path))?.nlink() > 0 => {
-                    return Ok(Self { folder: folder.to_path_buf(), _lock: file });
+                    return Ok(Self {
+                        folder: folder.to_path_buf(),
+                        _lock: file,
+                    });
                 }
                 Ok(()) => continue,
                 Err(Errno::WOULDBLOCK | Errno::INTR) if Instant::now() < deadline => {}
@@ -122,7 +129,11 @@ impl StateLock {
     /// Replaces one node's entry in the state file, and returns the updated state.
     pub(crate) fn enter(&self, entry: &NodeEntry) -> Result<State, DevnetError> {
         let mut state = self.read()?;
-        state.nodes.iter_mut().filter(|n| n.name == entry.name).for_each(|n| n.clone_from(entry));
+        state
+            .nodes
+            .iter_mut()
+            .filter(|n| n.name == entry.name)
+            .for_each(|n| n.clone_from(entry));
         self.write(&state)?;
         Ok(state)
     }
@@ -147,7 +158,13 @@ mod tests {
         let ops: SocketAddr = "127.0.0.1:1".parse().unwrap();
         let zone = "z".parse().unwrap();
         let name = NodeName::new(name).unwrap();
-        NodeEntry { name, kind: NodeKind::DataNode { zone }, address: ops.into(), ops, pid }
+        NodeEntry {
+            name,
+            kind: NodeKind::DataNode { zone },
+            address: ops.into(),
+            ops,
+            pid,
+        }
     }
 
     #[test]
@@ -155,7 +172,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let names: Vec<String> = (1..=8).map(|i| format!("data-{i}")).collect();
         let state = State::new(names.iter().map(|n| entry(n, 0)).collect());
-        StateLock::take(folder.path()).unwrap().write(&state).unwrap();
+        StateLock::take(folder.path())
+            .unwrap()
+            .write(&state)
+            .unwrap();
         std::thread::scope(|scope| {
             for (i, name) in names.iter().enumerate() {
                 let folder = folder.path();
@@ -165,7 +185,12 @@ mod tests {
                 });
             }
         });
-        let pids: Vec<u32> = State::read(folder.path()).unwrap().nodes.iter().map(|n| n.pid).collect();
+        let pids: Vec<u32> = State::read(folder.path())
+            .unwrap()
+            .nodes
+            .iter()
+            .map(|n| n.pid)
+            .collect();
         assert_eq!(pids, (100..108).collect::<Vec<_>>());
     }
 
@@ -176,11 +201,19 @@ mod tests {
         lock.write(&State::new(vec![entry("data-1", 1)])).unwrap();
         let waiting = std::thread::spawn({
             let folder = folder.path().to_path_buf();
-            move || StateLock::take(&folder).unwrap().enter(&entry("data-1", 2)).map(|_| ())
+            move || {
+                StateLock::take(&folder)
+                    .unwrap()
+                    .enter(&entry("data-1", 2))
+                    .map(|_| ())
+            }
         });
         lock.remove_state().unwrap();
         lock.remove();
-        assert!(matches!(waiting.join().unwrap(), Err(DevnetError::Missing(_))));
+        assert!(matches!(
+            waiting.join().unwrap(),
+            Err(DevnetError::Missing(_))
+        ));
         assert!(!folder.path().join(STATE_FILE).exists());
     }
 }

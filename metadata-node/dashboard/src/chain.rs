@@ -77,7 +77,11 @@ pub(crate) struct ChainSection {
 
 impl ChainSection {
     pub(crate) fn of(validators: &[Validator]) -> Self {
-        let answers = || validators.iter().filter_map(|validator| validator.answer.as_ref());
+        let answers = || {
+            validators
+                .iter()
+                .filter_map(|validator| validator.answer.as_ref())
+        };
         let most = |height: fn(&ValidatorAnswer) -> u64| answers().map(height).max().unwrap_or(0);
         Self {
             height: most(|answer| answer.height),
@@ -107,11 +111,14 @@ fn row(validator: &Validator) -> ValidatorRow {
     };
     ValidatorRow {
         name: validator.name.clone(),
-        seat: answer.seat.map_or_else(|| "-".into(), |seat| seat.to_string()),
+        seat: answer
+            .seat
+            .map_or_else(|| "-".into(), |seat| seat.to_string()),
         state: answer.state.clone(),
         icon,
         class,
-        heights: [answer.height, answer.final_height, answer.persisted_height].map(|h| h.to_string()),
+        heights: [answer.height, answer.final_height, answer.persisted_height]
+            .map(|h| h.to_string()),
         connected: format!("{} of {}", answer.connected.0, answer.connected.1),
     }
 }
@@ -127,5 +134,10 @@ struct Page<'a> {
 
 /// Renders the page of a block.
 pub fn block_page(head: Head<'_>, block: &BlockFacts) -> String {
-    render(&Page { title: format!("Block {}", block.height), head, block, at: words::at(block.at_ms) })
+    render(&Page {
+        title: format!("Block {}", block.height),
+        head,
+        block,
+        at: words::at(block.at_ms),
+    })
 }

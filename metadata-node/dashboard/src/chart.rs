@@ -48,23 +48,42 @@ impl Chart {
             (x >= 0.0).then(|| format!("{x:.1},{:.1}", y(sample.ratio_ppm as f64 / 1e6)))
         };
         let here = format!("{NOW:.1},{:.1}", y(present));
-        let past: Vec<String> = samples.iter().filter_map(point).chain([here.clone()]).collect();
+        let past: Vec<String> = samples
+            .iter()
+            .filter_map(point)
+            .chain([here.clone()])
+            .collect();
         let per_day = |bytes: i64| bytes as f64 / capacity.total_bytes.max(1) as f64;
         let ahead = forecast.map(|forecast| {
             let end = present + DAYS_AHEAD * per_day(forecast.growth_per_day);
             // Clip the line where it leaves the top of the chart, so that it keeps its slope.
-            let part = if end > MAX_RATIO { (MAX_RATIO - present) / (end - present) } else { 1.0 };
-            let (x, end) = (NOW + (WIDTH - NOW) * part.clamp(0.0, 1.0), end.min(MAX_RATIO));
+            let part = if end > MAX_RATIO {
+                (MAX_RATIO - present) / (end - present)
+            } else {
+                1.0
+            };
+            let (x, end) = (
+                NOW + (WIDTH - NOW) * part.clamp(0.0, 1.0),
+                end.min(MAX_RATIO),
+            );
             format!("{here} {x:.1},{:.1}", y(end))
         });
         let line = |ppm: u64, label, class| {
             let y = y(ppm as f64 / 1e6);
-            Line { y: format!("{y:.1}"), label_y: format!("{:.1}", y + 11.0), label, class }
+            Line {
+                y: format!("{y:.1}"),
+                label_y: format!("{:.1}", y + 11.0),
+                label,
+                class,
+            }
         };
         let growth = forecast.map_or_else(
             || "a forecast needs a few hours of samples".to_string(),
             |forecast| {
-                format!("forecast {:.2} in 90 days", present + DAYS_AHEAD * per_day(forecast.growth_per_day))
+                format!(
+                    "forecast {:.2} in 90 days",
+                    present + DAYS_AHEAD * per_day(forecast.growth_per_day)
+                )
             },
         );
         Self {

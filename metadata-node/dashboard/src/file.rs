@@ -70,11 +70,17 @@ pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
     let count = record.chunk_count();
     let (nodes, edges, height) = draw(facts, count);
     let shown = facts.file.first + facts.chunks.len() as u64;
-    let rows = facts.chunks.iter().zip(&facts.file.chunks).zip(facts.file.first..);
+    let rows = facts
+        .chunks
+        .iter()
+        .zip(&facts.file.chunks)
+        .zip(facts.file.first..);
     let row = |((view, id), number): ((&Option<ChunkView>, &wmall_proto::ChunkId), u64)| ChunkRow {
         number,
         id: id.to_string(),
-        length: view.as_ref().map_or_else(String::new, |v| words::bytes(u64::from(v.record.length))),
+        length: view
+            .as_ref()
+            .map_or_else(String::new, |v| words::bytes(u64::from(v.record.length))),
         grade: view.as_ref().map_or("unknown", |v| v.grade.as_str()),
         icon: view.as_ref().map_or("?", |v| icon(v.grade)),
         holders: view.as_ref().map_or_else(String::new, holders),
@@ -120,13 +126,24 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
     let height = TOP + LEVEL * depth;
     let place = |range: std::ops::Range<usize>, level: f64, nodes: &mut Vec<Node>| {
         let x = step * (range.start + range.end) as f64 / 2.0;
-        let y = if range.len() == 1 { height } else { TOP + LEVEL * level };
-        let grade = facts.chunks[range.start].as_ref().map(|view| view.grade.as_str());
+        let y = if range.len() == 1 {
+            height
+        } else {
+            TOP + LEVEL * level
+        };
+        let grade = facts.chunks[range.start]
+            .as_ref()
+            .map(|view| view.grade.as_str());
         let (class, label) = match range.len() {
             1 => (grade.unwrap_or("unknown"), range.start.to_string()),
             _ => ("inner", String::new()),
         };
-        nodes.push(Node { x: format!("{x:.1}"), y: format!("{y:.1}"), class, label });
+        nodes.push(Node {
+            x: format!("{x:.1}"),
+            y: format!("{y:.1}"),
+            class,
+            label,
+        });
         (x, y)
     };
     let mut open = vec![(0..leaves, 0.0, None::<(f64, f64)>)];
@@ -134,7 +151,12 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
         let (x, y) = place(range.clone(), level, &mut nodes);
         if let Some((x1, y1)) = above {
             let text = |value: f64| format!("{value:.1}");
-            edges.push(Edge { x1: text(x1), y1: text(y1), x2: text(x), y2: text(y) });
+            edges.push(Edge {
+                x1: text(x1),
+                y1: text(y1),
+                x2: text(x),
+                y2: text(y),
+            });
         }
         if range.len() > 1 {
             let left = range.len().next_power_of_two() / 2;

@@ -29,12 +29,14 @@ pub use message::message_page;
 pub use network::network_page;
 pub use node::node_page;
 pub use objects::{bucket_page, buckets_page};
-pub use overview::{Overview, overview_page, overview_page_with, overview_sections, overview_sections_with};
+pub use overview::{
+    Overview, overview_page, overview_page_with, overview_sections, overview_sections_with,
+};
 pub use traffic::{TRAFFIC_SPAN_MS, Traffic};
 use wmall_pages::render;
 pub use wmall_pages::{
-    Block, Card, Cell, Document, Field, Form, Frame, Plot, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, Shape,
-    show_time,
+    Block, Card, Cell, Document, Field, Form, Frame, Plot, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH,
+    Shape, show_time,
 };
 
 /// URL path of the stream of live updates for the overview.

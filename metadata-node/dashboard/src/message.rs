@@ -14,5 +14,9 @@ struct Page<'a> {
 
 /// Renders a message page. `command` is a suggested command and may be empty.
 pub fn message_page(title: &str, text: &str, command: &str) -> String {
-    render(&Page { title, text, command })
+    render(&Page {
+        title,
+        text,
+        command,
+    })
 }

@@ -15,5 +15,9 @@ struct Network<'a> {
 
 /// Renders the round trip, loss and MTU of each link.
 pub fn network_page(head: Head<'_>, links: &[&Link]) -> String {
-    render(&Network { title: "Network", head, links })
+    render(&Network {
+        title: "Network",
+        head,
+        links,
+    })
 }

@@ -52,8 +52,16 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
         NodeState::Suspect => ("▲", "warning"),
         NodeState::Down => ("◆", "danger"),
     };
-    let maintenance = if node.maintenance_until_ms.is_some() { ", in maintenance" } else { "" };
-    let draining = if node.disks.iter().any(|disk| disk.draining) { ", draining" } else { "" };
+    let maintenance = if node.maintenance_until_ms.is_some() {
+        ", in maintenance"
+    } else {
+        ""
+    };
+    let draining = if node.disks.iter().any(|disk| disk.draining) {
+        ", draining"
+    } else {
+        ""
+    };
     NodeRow {
         name: node.name.to_string(),
         state: format!("{}{maintenance}{draining}", node.state.as_str()),
@@ -82,7 +90,11 @@ fn disk_row(disk: &DiskStatus) -> DiskRow {
         name: disk.name.clone(),
         state,
         weight: disk.weight,
-        used: format!("{} of {}", words::bytes(disk.used_bytes), words::bytes(disk.capacity_bytes)),
+        used: format!(
+            "{} of {}",
+            words::bytes(disk.used_bytes),
+            words::bytes(disk.capacity_bytes)
+        ),
         preallocated: words::bytes(preallocated(disk)),
         slots: disk.slots,
         pieces: disk.pieces,
@@ -93,14 +105,23 @@ fn disk_row(disk: &DiskStatus) -> DiskRow {
 
 /// Renders the page of a data node. Returns `None` if no node has this name.
 pub fn node_page(head: Head<'_>, name: &str) -> Option<String> {
-    let node = head.status.nodes.iter().find(|node| node.name.as_str() == name)?;
-    let heard = node.silent_ms.map_or_else(|| "not yet".into(), |ms| format!("{} ago", words::span(ms)));
+    let node = head
+        .status
+        .nodes
+        .iter()
+        .find(|node| node.name.as_str() == name)?;
+    let heard = node
+        .silent_ms
+        .map_or_else(|| "not yet".into(), |ms| format!("{} ago", words::span(ms)));
     Some(render(&Page {
         title: node.name.to_string(),
         head,
         node: node_row(node),
         zone: node.zone.to_string(),
-        release: node.release.as_ref().map_or_else(|| "unknown".into(), ToString::to_string),
+        release: node
+            .release
+            .as_ref()
+            .map_or_else(|| "unknown".into(), ToString::to_string),
         heard,
         disks: node.disks.iter().map(disk_row).collect(),
     }))

@@ -43,9 +43,19 @@ pub fn buckets_page(head: Head<'_>, buckets: &[Bucket], more: bool) -> String {
             wmall_proto::pool::RETAIN_FOREVER_MS => "forever".into(),
             ms => words::span(ms),
         };
-        (bucket.name.to_string(), bucket.objects, words::bytes(bucket.bytes), retention)
+        (
+            bucket.name.to_string(),
+            bucket.objects,
+            words::bytes(bucket.bytes),
+            retention,
+        )
     };
-    render(&Buckets { title: "Buckets", head, more, buckets: buckets.iter().map(row).collect() })
+    render(&Buckets {
+        title: "Buckets",
+        head,
+        more,
+        buckets: buckets.iter().map(row).collect(),
+    })
 }
 
 /// Renders one page of a bucket's objects whose names start with `prefix`. `more` indicates that another page follows.
@@ -61,7 +71,10 @@ pub fn bucket_page(
         modified: words::at(entry.record.modified_ms),
         file: entry.record.file.to_string(),
     };
-    let next = objects.last().filter(|_| more).map(|entry| entry.name.to_string());
+    let next = objects
+        .last()
+        .filter(|_| more)
+        .map(|entry| entry.name.to_string());
     render(&Objects {
         title: bucket.to_string(),
         head,

@@ -149,7 +149,10 @@ pub fn overview_sections_with(overview: &Overview<'_>, gateways: &[GatewayTraffi
     });
     let capacity = &status.capacity;
     render(&Sections {
-        gateways: gateways.iter().map(|gateway| gateway.cells(words::bytes)).collect(),
+        gateways: gateways
+            .iter()
+            .map(|gateway| gateway.cells(words::bytes))
+            .collect(),
         banner: overview.head.banner(),
         age_seconds: overview.head.age_ms / 1000,
         summary: headline(status, &findings),
@@ -157,7 +160,11 @@ pub fn overview_sections_with(overview: &Overview<'_>, gateways: &[GatewayTraffi
         ratio: words::ratio(capacity.ratio_ppm),
         fullness: capacity.fullness(),
         level: capacity.level.as_str(),
-        chart: Chart::new(overview.samples, (capacity, status.forecast.as_ref()), status.now_ms),
+        chart: Chart::new(
+            overview.samples,
+            (capacity, status.forecast.as_ref()),
+            status.now_ms,
+        ),
         traffic: charts(overview.traffic, status.now_ms),
         needed: words::bytes(capacity.needed_bytes),
         total: words::bytes(capacity.total_bytes),
@@ -176,14 +183,21 @@ pub fn overview_sections_with(overview: &Overview<'_>, gateways: &[GatewayTraffi
         members: status.members.iter().map(member_row).collect(),
         chain: overview.validators.map(ChainSection::of),
         jobs: overview.jobs.iter().map(job_row).collect(),
-        events: overview.events.iter().map(|e| (words::at(e.at_ms), e.what.to_string())).collect(),
+        events: overview
+            .events
+            .iter()
+            .map(|e| (words::at(e.at_ms), e.what.to_string()))
+            .collect(),
     })
 }
 
 /// Returns the store's summary, preceded by the state of the chain if it has halted.
 fn headline(status: &ClusterStatus, findings: &[Finding]) -> String {
     match chain_halt(findings) {
-        Some(halt) => format!("The chain has halted: {}. Store: {}", halt.what, status.summary),
+        Some(halt) => format!(
+            "The chain has halted: {}. Store: {}",
+            halt.what, status.summary
+        ),
         None => status.summary.clone(),
     }
 }
@@ -201,10 +215,17 @@ fn state(worst: Grade, findings: &[Finding]) -> (&'static str, &'static str) {
 }
 
 fn outlook(status: &ClusterStatus) -> String {
-    match status.forecast.as_ref().map(|forecast| forecast.alarm_in_ms(status.now_ms)) {
+    match status
+        .forecast
+        .as_ref()
+        .map(|forecast| forecast.alarm_in_ms(status.now_ms))
+    {
         None => "A forecast needs a few hours of samples.".into(),
         Some(None) => "The ratio is not forecast to cross the 0.70 warning threshold.".into(),
-        Some(Some(ms)) => format!("There is a 10% chance that 0.70 is reached within {}.", words::span(ms)),
+        Some(Some(ms)) => format!(
+            "There is a 10% chance that 0.70 is reached within {}.",
+            words::span(ms)
+        ),
     }
 }
 
@@ -221,13 +242,20 @@ fn repair(status: &ClusterStatus, samples: &[Sample]) -> String {
             stuck => format!("{stuck} slots need to move, but no disk can take them."),
         };
     }
-    let since = samples.iter().find(|s| s.at_ms + REPAIR_RATE_WINDOW_MS >= status.now_ms && s.slots > left);
+    let since = samples
+        .iter()
+        .find(|s| s.at_ms + REPAIR_RATE_WINDOW_MS >= status.now_ms && s.slots > left);
     let rate = since.and_then(|since| {
         let took = u128::from(status.now_ms.saturating_sub(since.at_ms));
         u64::try_from(took * u128::from(left) / u128::from(since.slots - left)).ok()
     });
-    let eta = rate.map_or_else(String::new, |ms| format!(", done in about {}", words::span(ms)));
-    format!("{} slots moving, {} waiting{eta}.", repair.moving, repair.waiting)
+    let eta = rate.map_or_else(String::new, |ms| {
+        format!(", done in about {}", words::span(ms))
+    });
+    format!(
+        "{} slots moving, {} waiting{eta}.",
+        repair.moving, repair.waiting
+    )
 }
 
 fn finding_row(finding: Finding) -> FindingRow {
@@ -236,7 +264,11 @@ fn finding_row(finding: Finding) -> FindingRow {
         Severity::Warning => ("warning", "▲"),
         Severity::Error => ("error", "◆"),
     };
-    FindingRow { severity, icon, finding }
+    FindingRow {
+        severity,
+        icon,
+        finding,
+    }
 }
 
 fn zones(status: &ClusterStatus) -> Vec<Zone> {
@@ -263,8 +295,15 @@ fn member_row(member: &MemberStatus) -> MemberRow {
         name: member.name.clone(),
         address: member.address.clone(),
         role: if member.leader { "leader" } else { "follower" },
-        heard: if member.leader { "-".into() } else { format!("{} ago", words::span(member.silent_ms)) },
-        release: member.release.as_ref().map_or_else(|| "unknown".into(), ToString::to_string),
+        heard: if member.leader {
+            "-".into()
+        } else {
+            format!("{} ago", words::span(member.silent_ms))
+        },
+        release: member
+            .release
+            .as_ref()
+            .map_or_else(|| "unknown".into(), ToString::to_string),
         backup,
     }
 }

@@ -13,8 +13,16 @@ fn status() -> ClusterStatus {
         cluster: "c1".into(),
         feature_level: 2,
         summary: "Safe: <all> is well".into(),
-        chunks: GradeCounts { stable: 10, warning: 3, ..GradeCounts::default() },
-        repair: RepairStatus { moving: 20, waiting: 30, ..RepairStatus::default() },
+        chunks: GradeCounts {
+            stable: 10,
+            warning: 3,
+            ..GradeCounts::default()
+        },
+        repair: RepairStatus {
+            moving: 20,
+            waiting: 30,
+            ..RepairStatus::default()
+        },
         capacity: CapacityReport {
             ratio_ppm: 600_000,
             needed_bytes: 600,
@@ -27,7 +35,12 @@ fn status() -> ClusterStatus {
 }
 
 fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
-    let head = Head { member: "metadata-1", user: "admin eve", status, age_ms };
+    let head = Head {
+        member: "metadata-1",
+        user: "admin eve",
+        status,
+        age_ms,
+    };
     overview_page(&Overview {
         head,
         samples,
@@ -52,7 +65,9 @@ fn overview_shows_the_status_and_loads_nothing_external() {
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
-    for foreign in ["http://", "https://", "<form", " style=", "onclick", "<script>"] {
+    for foreign in [
+        "http://", "https://", "<form", " style=", "onclick", "<script>",
+    ] {
         assert!(!text.contains(foreign), "{foreign}: {text}");
     }
     assert!(!text.contains("role=\"alert\""));
@@ -61,16 +76,28 @@ fn overview_shows_the_status_and_loads_nothing_external() {
 
 #[test]
 fn the_end_of_repairs_follows_from_how_fast_they_were() {
-    let before = Sample { at_ms: NOW - 60_000, slots: 100, ..Sample::of(&status()) };
+    let before = Sample {
+        at_ms: NOW - 60_000,
+        slots: 100,
+        ..Sample::of(&status())
+    };
     // Fifty slots finished in one minute, and fifty remain.
     assert!(page(&status(), &[before], 0).contains("done in about 60 s"));
 }
 
 #[test]
 fn forecast_line_is_clipped_at_the_top_of_the_chart() {
-    let peers = PeerAdvice { peer_bytes: 1, now: None, in_90_days: None };
-    let crossing =
-        Crossing { ratio_ppm: 700_000, reached: false, p50_ms: None, p90_ms: Some(NOW + 864_000_000) };
+    let peers = PeerAdvice {
+        peer_bytes: 1,
+        now: None,
+        in_90_days: None,
+    };
+    let crossing = Crossing {
+        ratio_ppm: 700_000,
+        reached: false,
+        p50_ms: None,
+        p90_ms: Some(NOW + 864_000_000),
+    };
     let forecast = |growth_per_day| Forecast {
         samples: 9,
         span_ms: 1,
@@ -79,9 +106,21 @@ fn forecast_line_is_clipped_at_the_top_of_the_chart() {
         crossings: vec![crossing.clone()],
         peers: peers.clone(),
     };
-    let with = |growth| page(&ClusterStatus { forecast: Some(forecast(growth)), ..status() }, &[], 0);
+    let with = |growth| {
+        page(
+            &ClusterStatus {
+                forecast: Some(forecast(growth)),
+                ..status()
+            },
+            &[],
+            0,
+        )
+    };
     let slow = with(1);
-    assert!(slow.contains("forecast 0.69 in 90 days") && slow.contains(" 720.0,"), "{slow}");
+    assert!(
+        slow.contains("forecast 0.69 in 90 days") && slow.contains(" 720.0,"),
+        "{slow}"
+    );
     assert!(slow.contains("reached within 10 d"), "{slow}");
     // The ratio rises by 0.50 to the top of the chart in about 45 days, half of the forecast period.
     let fast = with(11);
@@ -91,7 +130,12 @@ fn forecast_line_is_clipped_at_the_top_of_the_chart() {
 #[test]
 fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
     let status = status();
-    let head = Head { member: "metadata-1", user: "admin eve", status: &status, age_ms: 0 };
+    let head = Head {
+        member: "metadata-1",
+        user: "admin eve",
+        status: &status,
+        age_ms: 0,
+    };
     let answer = ValidatorAnswer {
         seat: Some(3),
         state: "active".into(),
@@ -101,8 +145,14 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
         connected: (3, 4),
     };
     let validators = [
-        Validator { name: "validator-1".into(), answer: Some(answer) },
-        Validator { name: "127.0.0.1:9".into(), answer: None },
+        Validator {
+            name: "validator-1".into(),
+            answer: Some(answer),
+        },
+        Validator {
+            name: "127.0.0.1:9".into(),
+            answer: None,
+        },
     ];
     let show = |validators| {
         overview_page(&Overview {
@@ -116,7 +166,12 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
         })
     };
     let text = show(Some(&validators[..]));
-    for wanted in ["block 120, archived up to 100", "/blocks/110", "3 of 4", "not responding"] {
+    for wanted in [
+        "block 120, archived up to 100",
+        "/blocks/110",
+        "3 of 4",
+        "not responding",
+    ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
     assert!(show(Some(&[])).contains("have not answered yet"));
@@ -125,8 +180,13 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
 
 #[test]
 fn throughput_and_latency_follow_from_two_readings() {
-    let first =
-        Traffic { at_ms: NOW - 10_000, stored_bytes: 0, slowest_disk_ms: 0, requests: 5, request_micros: 9 };
+    let first = Traffic {
+        at_ms: NOW - 10_000,
+        stored_bytes: 0,
+        slowest_disk_ms: 0,
+        requests: 5,
+        request_micros: 9,
+    };
     let second = Traffic {
         at_ms: NOW,
         stored_bytes: 25 << 20,
@@ -135,7 +195,13 @@ fn throughput_and_latency_follow_from_two_readings() {
         request_micros: 120_009,
     };
     let charts = traffic::charts(&[first, second], NOW);
-    for (chart, value) in charts.iter().zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"]) {
-        assert!(chart.contains(&format!("latest value {value}")), "{value}: {chart}");
+    for (chart, value) in charts
+        .iter()
+        .zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"])
+    {
+        assert!(
+            chart.contains(&format!("latest value {value}")),
+            "{value}: {chart}"
+        );
     }
 }

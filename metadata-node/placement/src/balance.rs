@@ -12,7 +12,11 @@ const TOLERANCE: f64 = 0.05;
 
 /// Moves slots one at a time from the most overloaded disks to the most underloaded eligible ones, for as
 /// long as that improves the balance. The load stays uneven where the zone rule forces it.
-pub(crate) fn balance<'a>(rows: &mut [Vec<&'a Candidate>], usable: &[&'a Candidate], rule: &ZoneRule) {
+pub(crate) fn balance<'a>(
+    rows: &mut [Vec<&'a Candidate>],
+    usable: &[&'a Candidate],
+    rule: &ZoneRule,
+) {
     let total: f64 = usable.iter().map(|c| f64::from(c.weight)).sum();
     let slots: usize = rows.iter().map(Vec::len).sum();
     let share = |c: &Candidate| slots as f64 * f64::from(c.weight) / total.max(1.0);
@@ -26,7 +30,9 @@ pub(crate) fn balance<'a>(rows: &mut [Vec<&'a Candidate>], usable: &[&'a Candida
         let excess = |c: &Candidate| load[&c.disk] as f64 - share(c);
         let mut order: Vec<&Candidate> = usable.to_vec();
         order.sort_by(|a, b| excess(b).total_cmp(&excess(a)).then(a.disk.cmp(&b.disk)));
-        let Some((from, to, at)) = find_move(rows, &order, &excess, &share, rule) else { return };
+        let Some((from, to, at)) = find_move(rows, &order, &excess, &share, rule) else {
+            return;
+        };
         rows[at.0][at.1] = to;
         *load.entry(from.disk).or_default() -= 1;
         *load.entry(to.disk).or_default() += 1;
@@ -68,8 +74,12 @@ fn slot_to_give(
 ) -> Option<(usize, usize)> {
     rows.iter().enumerate().find_map(|(r, row)| {
         let slot = row.iter().position(|c| c.disk == from.disk)?;
-        let rest: Vec<&Candidate> =
-            row.iter().enumerate().filter(|&(i, _)| i != slot).map(|(_, c)| *c).collect();
+        let rest: Vec<&Candidate> = row
+            .iter()
+            .enumerate()
+            .filter(|&(i, _)| i != slot)
+            .map(|(_, c)| *c)
+            .collect();
         rule.allows(&rest, to).then_some((r, slot))
     })
 }

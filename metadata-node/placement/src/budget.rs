@@ -19,8 +19,12 @@ pub struct Budget {
 
 impl Budget {
     /// An unlimited budget, for previewing the end result of all moves.
-    pub const ALL: Self =
-        Self { to_disk: usize::MAX, from_disk: usize::MAX, disk_bytes: u64::MAX, link_bytes: u64::MAX };
+    pub const ALL: Self = Self {
+        to_disk: usize::MAX,
+        from_disk: usize::MAX,
+        disk_bytes: u64::MAX,
+        link_bytes: u64::MAX,
+    };
 }
 
 /// Returns the bytes that a slot is charged against a budget of `all` bytes. The charge is capped, so that a

@@ -53,7 +53,10 @@ pub struct PoolNeed {
 
 /// Returns the bytes of live pieces that the pools need at full redundancy.
 fn live_bytes(pools: &[PoolNeed]) -> u64 {
-    pools.iter().map(|p| p.scheme.stored_bytes(p.bytes)).fold(0, u64::saturating_add)
+    pools
+        .iter()
+        .map(|p| p.scheme.stored_bytes(p.bytes))
+        .fold(0, u64::saturating_add)
 }
 
 /// Returns the needed bytes divided by the usable capacity, in parts per million. Uses the metadata's totals
@@ -71,7 +74,10 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let dead_bytes = room.counted(&counting, |d| d.dead_bytes);
     let needed_bytes = live_bytes(pools).saturating_add(dead_bytes);
     let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.room());
-    let fullest = counting.iter().copied().max_by_key(|d| (fill(d), &d.node, &d.disk));
+    let fullest = counting
+        .iter()
+        .copied()
+        .max_by_key(|d| (fill(d), &d.node, &d.disk));
     let overall = to_ppm(needed_bytes, room.total_bytes);
     let held = match room.total_bytes {
         0 => reported_fill_ppm(&counting),
@@ -87,7 +93,10 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
         needed_bytes,
         dead_bytes,
         total_bytes: room.total_bytes,
-        raw_bytes: counting.iter().map(|d| d.max_bytes).fold(0, u64::saturating_add),
+        raw_bytes: counting
+            .iter()
+            .map(|d| d.max_bytes)
+            .fold(0, u64::saturating_add),
         without_largest_node: largest_loss(&counting, pools, needed_bytes, |d| d.node.to_string()),
         without_largest_zone: largest_loss(&counting, pools, needed_bytes, |d| d.zone.to_string()),
     }
@@ -111,12 +120,17 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
         return all;
     }
     let mut zones = rooms(disks);
-    let nodes: BTreeSet<(&ZoneName, &NodeName)> = disks.iter().map(|d| (&d.zone, &d.node)).collect();
+    let nodes: BTreeSet<(&ZoneName, &NodeName)> =
+        disks.iter().map(|d| (&d.zone, &d.node)).collect();
     let mut least = all;
     for (zone, node) in nodes {
         // Remove the node temporarily. Rebuilding the map for each node would take quadratic time.
-        let Some(of_zone) = zones.get_mut(zone) else { continue };
-        let Some(room) = of_zone.remove(node) else { continue };
+        let Some(of_zone) = zones.get_mut(zone) else {
+            continue;
+        };
+        let Some(room) = of_zone.remove(node) else {
+            continue;
+        };
         if of_zone.is_empty() {
             zones.remove(zone);
         }
@@ -136,7 +150,10 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
 /// Returns the combined fill level that the disks report, in parts per million, ignoring the zone rule.
 fn reported_fill_ppm(disks: &[&DiskSpace]) -> u64 {
     let room = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
-    let held = disks.iter().map(|d| d.used_bytes.min(d.room())).fold(0, u64::saturating_add);
+    let held = disks
+        .iter()
+        .map(|d| d.used_bytes.min(d.room()))
+        .fold(0, u64::saturating_add);
     to_ppm(held, room)
 }
 
@@ -165,12 +182,25 @@ fn largest_loss(
         let room = rooms.entry(domain(disk)).or_default();
         *room = room.saturating_add(disk.room());
     }
-    let (name, _) = rooms.into_iter().max_by_key(|(name, room)| (*room, std::cmp::Reverse(name.clone())))?;
-    let left: Vec<&DiskSpace> = disks.iter().copied().filter(|d| domain(d) != name).collect();
-    let gone: Vec<&DiskSpace> = disks.iter().copied().filter(|d| domain(d) == name).collect();
+    let (name, _) = rooms
+        .into_iter()
+        .max_by_key(|(name, room)| (*room, std::cmp::Reverse(name.clone())))?;
+    let left: Vec<&DiskSpace> = disks
+        .iter()
+        .copied()
+        .filter(|d| domain(d) != name)
+        .collect();
+    let gone: Vec<&DiskSpace> = disks
+        .iter()
+        .copied()
+        .filter(|d| domain(d) == name)
+        .collect();
     let dead = UsableSpace::of(disks, pools).counted(&gone, |d| d.dead_bytes);
     let total = UsableSpace::of(&left, pools).total_bytes;
-    Some(Loss { name, ratio_ppm: to_ppm(needed.saturating_sub(dead), total) })
+    Some(Loss {
+        name,
+        ratio_ppm: to_ppm(needed.saturating_sub(dead), total),
+    })
 }
 
 /// Available bytes by zone and node.
@@ -179,7 +209,11 @@ type SpaceByZone<'a> = BTreeMap<&'a ZoneName, BTreeMap<&'a NodeName, u64>>;
 fn rooms<'a>(disks: &[&'a DiskSpace]) -> SpaceByZone<'a> {
     let mut zones = SpaceByZone::new();
     for disk in disks {
-        let node = zones.entry(&disk.zone).or_default().entry(&disk.node).or_default();
+        let node = zones
+            .entry(&disk.zone)
+            .or_default()
+            .entry(&disk.node)
+            .or_default();
         *node = node.saturating_add(disk.room());
     }
     zones
@@ -198,16 +232,35 @@ struct UsableSpace<'a> {
 impl<'a> UsableSpace<'a> {
     fn of(disks: &[&'a DiskSpace], pools: &[PoolNeed]) -> Self {
         let zones = rooms(disks);
-        let width = |p: &PoolNeed| (max_bytes_per_slot(&zones, p.scheme.width()), p.scheme.width());
-        match pools.iter().map(width).min_by_key(|&(n, width)| (n * width as u128, width)) {
+        let width = |p: &PoolNeed| {
+            (
+                max_bytes_per_slot(&zones, p.scheme.width()),
+                p.scheme.width(),
+            )
+        };
+        match pools
+            .iter()
+            .map(width)
+            .min_by_key(|&(n, width)| (n * width as u128, width))
+        {
             None => {
                 let total_bytes = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
-                Self { zones, total_bytes, of_node: u128::MAX, of_zone: u128::MAX }
+                Self {
+                    zones,
+                    total_bytes,
+                    of_node: u128::MAX,
+                    of_zone: u128::MAX,
+                }
             }
             Some((n, width)) => {
                 let of_zone = ZoneRule::new(width, zones.len()).per_zone as u128 * n;
                 let total_bytes = u64::try_from(n * width as u128).unwrap_or(u64::MAX);
-                Self { zones, total_bytes, of_node: n, of_zone }
+                Self {
+                    zones,
+                    total_bytes,
+                    of_node: n,
+                    of_zone,
+                }
             }
         }
     }
@@ -217,12 +270,24 @@ impl<'a> UsableSpace<'a> {
     fn counted(&self, disks: &[&DiskSpace], said: impl Fn(&DiskSpace) -> u64) -> u64 {
         let mut sums: BTreeMap<&ZoneName, BTreeMap<&NodeName, u64>> = BTreeMap::new();
         for disk in disks {
-            let sum = sums.entry(&disk.zone).or_default().entry(&disk.node).or_default();
+            let sum = sums
+                .entry(&disk.zone)
+                .or_default()
+                .entry(&disk.node)
+                .or_default();
             *sum = sum.saturating_add(said(disk).min(disk.room()));
         }
         let of_zone = |(zone, nodes): (&&ZoneName, &BTreeMap<&NodeName, u64>)| {
-            let has = |node: &NodeName| self.zones.get(*zone).and_then(|z| z.get(node)).copied().unwrap_or(0);
-            let nodes = nodes.iter().map(|(node, &sum)| u128::from(sum.min(has(node))).min(self.of_node));
+            let has = |node: &NodeName| {
+                self.zones
+                    .get(*zone)
+                    .and_then(|z| z.get(node))
+                    .copied()
+                    .unwrap_or(0)
+            };
+            let nodes = nodes
+                .iter()
+                .map(|(node, &sum)| u128::from(sum.min(has(node))).min(self.of_node));
             nodes.sum::<u128>().min(self.of_zone)
         };
         u64::try_from(sums.iter().map(of_zone).sum::<u128>()).unwrap_or(u64::MAX)
@@ -236,7 +301,11 @@ fn max_bytes_per_slot(zones: &SpaceByZone<'_>, width: usize) -> u128 {
     let (mut low, mut high) = (0u128, u128::from(u64::MAX));
     while low < high {
         let middle = (low + high).div_ceil(2);
-        if fits(zones, width, middle) { low = middle } else { high = middle - 1 }
+        if fits(zones, width, middle) {
+            low = middle
+        } else {
+            high = middle - 1
+        }
     }
     low
 }

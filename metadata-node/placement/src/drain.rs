@@ -38,22 +38,38 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
         }
     }
     // Assume that moves in flight to responsive disks have completed.
-    let up: BTreeSet<DiskId> =
-        drained.disks.iter().filter(|(_, fact)| fact.state == DiskState::Up).map(|(disk, _)| *disk).collect();
-    for slot in drained.groups.iter_mut().flat_map(|g| &mut g.slots).filter(|s| up.contains(&s.disk)) {
+    let up: BTreeSet<DiskId> = drained
+        .disks
+        .iter()
+        .filter(|(_, fact)| fact.state == DiskState::Up)
+        .map(|(disk, _)| *disk)
+        .collect();
+    for slot in drained
+        .groups
+        .iter_mut()
+        .flat_map(|g| &mut g.slots)
+        .filter(|s| up.contains(&s.disk))
+    {
         slot.sources.clear();
         slot.arriving = false;
     }
     let all = Budget::ALL;
-    let policy = Policy { together_ms: 0, override_halt: true };
+    let policy = Policy {
+        together_ms: 0,
+        override_halt: true,
+    };
     for _ in 0..MAX_PLANS {
         let plan = plan_repairs(&drained, &policy, &all);
         // Rebalancing comes afterwards and is not part of the drain.
         let moves = plan.moves.iter().filter(|m| m.reason != Reason::Balance);
         let mut moved = false;
         for planned in moves {
-            let at = drained.groups.binary_search_by_key(&planned.group, |g| g.key);
-            let Some(group) = at.ok().and_then(|at| drained.groups.get_mut(at)) else { continue };
+            let at = drained
+                .groups
+                .binary_search_by_key(&planned.group, |g| g.key);
+            let Some(group) = at.ok().and_then(|at| drained.groups.get_mut(at)) else {
+                continue;
+            };
             arrive(&mut drained.disks, group, planned);
             moved = true;
         }
@@ -63,11 +79,19 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
     }
     let slots_on = |snapshot: &Snapshot| {
         let of = |g: &GroupFact| g.slots.iter().filter(|s| disks.contains(&s.disk)).count() as u64;
-        let bytes = snapshot.groups.iter().map(|g| of(g) * g.slot_bytes).sum::<u64>();
+        let bytes = snapshot
+            .groups
+            .iter()
+            .map(|g| of(g) * g.slot_bytes)
+            .sum::<u64>();
         (snapshot.groups.iter().map(of).sum::<u64>(), bytes)
     };
     let (slots, bytes) = slots_on(snapshot);
-    DrainPreview { slots, bytes, stuck: slots_on(&drained).0 }
+    DrainPreview {
+        slots,
+        bytes,
+        stuck: slots_on(&drained).0,
+    }
 }
 
 #[cfg(test)]
@@ -80,9 +104,23 @@ mod tests {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
         let four = cluster(&[1, 2, 3, 4], rows);
         let of = |c: &Snapshot, d: u32| preview_drain(c, &BTreeSet::from([DiskId(d)]));
-        assert_eq!(of(&four, 1), DrainPreview { slots: 2, bytes: 200, stuck: 0 });
+        assert_eq!(
+            of(&four, 1),
+            DrainPreview {
+                slots: 2,
+                bytes: 200,
+                stuck: 0
+            }
+        );
         let mut three = cluster(&[1, 2, 3], &[&[1, 2, 3]]);
-        assert_eq!(of(&three, 1), DrainPreview { slots: 1, bytes: 100, stuck: 1 });
+        assert_eq!(
+            of(&three, 1),
+            DrainPreview {
+                slots: 1,
+                bytes: 100,
+                stuck: 1
+            }
+        );
         three.groups.clear();
         assert_eq!(of(&three, 1), DrainPreview::default());
     }
@@ -92,7 +130,10 @@ mod tests {
         for (zones, stuck) in [(&[1, 2, 3, 4][..], 0), (&[1, 2, 3], 1)] {
             let mut all = cluster(zones, &[&[1, 2, 3]]);
             all.disks.get_mut(&DiskId(1)).unwrap().state = DiskState::Suspect;
-            assert_eq!(preview_drain(&all, &BTreeSet::from([DiskId(1)])).stuck, stuck);
+            assert_eq!(
+                preview_drain(&all, &BTreeSet::from([DiskId(1)])).stuck,
+                stuck
+            );
         }
     }
 
@@ -102,10 +143,23 @@ mod tests {
         let mut four = cluster(&[1, 2, 3, 4], rows);
         // A slot of the first replica set is moving from disk 4 to disk 1, and one of the last from disk 1 to
         // disk 4.
-        (four.groups[0].slots[0].sources, four.groups[0].slots[0].arriving) = (vec![DiskId(4)], true);
-        (four.groups[2].slots[2].sources, four.groups[2].slots[2].arriving) = (vec![DiskId(1)], true);
+        (
+            four.groups[0].slots[0].sources,
+            four.groups[0].slots[0].arriving,
+        ) = (vec![DiskId(4)], true);
+        (
+            four.groups[2].slots[2].sources,
+            four.groups[2].slots[2].arriving,
+        ) = (vec![DiskId(1)], true);
         let preview = preview_drain(&four, &BTreeSet::from([DiskId(1)]));
-        assert_eq!(preview, DrainPreview { slots: 2, bytes: 200, stuck: 0 });
+        assert_eq!(
+            preview,
+            DrainPreview {
+                slots: 2,
+                bytes: 200,
+                stuck: 0
+            }
+        );
     }
 
     #[test]
@@ -115,9 +169,15 @@ mod tests {
         let mut four = cluster(&[1, 2, 3, 4], rows);
         four.disks.get_mut(&DiskId(4)).unwrap().draining = true;
         assert!(preview_drain(&four, &BTreeSet::from([DiskId(1)])).stuck > 0);
-        let both = preview_drain(&cluster(&[1, 2, 3, 4], rows), &BTreeSet::from([DiskId(1), DiskId(4)]));
+        let both = preview_drain(
+            &cluster(&[1, 2, 3, 4], rows),
+            &BTreeSet::from([DiskId(1), DiskId(4)]),
+        );
         assert!(both.stuck > 0 && both.slots == 6, "{both:?}");
         let five = cluster(&[1, 2, 3, 4, 5], rows);
-        assert_eq!(preview_drain(&five, &BTreeSet::from([DiskId(1), DiskId(4)])).stuck, 0);
+        assert_eq!(
+            preview_drain(&five, &BTreeSet::from([DiskId(1), DiskId(4)])).stuck,
+            0
+        );
     }
 }

@@ -8,7 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use wmall_proto::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, PeerAdvice, UsageSample};
+use wmall_proto::capacity::{
+    CapacityLevel, CapacityReport, Crossing, Forecast, PeerAdvice, UsageSample,
+};
 use wmall_proto::{NodeName, ZoneName};
 
 use crate::capacity::{DiskSpace, PoolNeed, overall_ppm};
@@ -53,7 +55,9 @@ pub fn forecast_with(
     let windows = [30 * DAY, 7 * DAY].map(|days| slopes(gross, last.at_ms.saturating_sub(days)));
     let [long, short] = &windows;
     let p50 = percentile(long, 50)?;
-    let p90 = percentile(long, 90)?.max(percentile(short, 90).unwrap_or(p50)).max(p50);
+    let p90 = percentile(long, 90)?
+        .max(percentile(short, 90).unwrap_or(p50))
+        .max(p50);
     let span_ms = last.at_ms.saturating_sub(samples[0].at_ms);
     let crossing = |ratio_ppm: u64| {
         let reached = space.report.ratio_ppm >= ratio_ppm;
@@ -61,19 +65,38 @@ pub fn forecast_with(
         let full = last.needed_bytes as f64 * ratio_ppm as f64 / space.report.ratio_ppm as f64;
         let left = full - last.needed_bytes as f64;
         let at = |slope: f64| {
-            let ms = if reached { None } else { savings.time_to_grow(left, slope * DAY as f64, span_ms) };
+            let ms = if reached {
+                None
+            } else {
+                savings.time_to_grow(left, slope * DAY as f64, span_ms)
+            };
             ms.map(|ms| now_ms.max(last.at_ms) + ms)
         };
-        Crossing { ratio_ppm, reached, p50_ms: at(p50), p90_ms: at(p90) }
+        Crossing {
+            ratio_ppm,
+            reached,
+            p50_ms: at(p50),
+            p90_ms: at(p90),
+        }
     };
-    let growth = savings.daily_growth(p50 * DAY as f64, span_ms).take(90).sum::<f64>().max(0.0)
+    let growth = savings
+        .daily_growth(p50 * DAY as f64, span_ms)
+        .take(90)
+        .sum::<f64>()
+        .max(0.0)
         / last.needed_bytes as f64;
     Some(Forecast {
         samples: samples.len() as u32,
         span_ms,
         growth_per_day: (p50 * DAY as f64) as i64,
         growth_per_day_p90: (p90 * DAY as f64) as i64,
-        crossings: [CapacityLevel::WARNING_PPM, CapacityLevel::DANGER_PPM, 1_000_000].map(crossing).into(),
+        crossings: [
+            CapacityLevel::WARNING_PPM,
+            CapacityLevel::DANGER_PPM,
+            1_000_000,
+        ]
+        .map(crossing)
+        .into(),
         peers: peers(space, growth)?,
     })
 }
@@ -86,7 +109,9 @@ fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
     // Thin out from the end, so that the newest sample is included.
     let mut picked: Vec<&UsageSample> = window.into_iter().rev().step_by(step).collect();
     picked.reverse();
-    let span = picked.last().map_or(0, |last| last.at_ms.saturating_sub(picked[0].at_ms));
+    let span = picked
+        .last()
+        .map_or(0, |last| last.at_ms.saturating_sub(picked[0].at_ms));
     let mut slopes = Vec::new();
     for (i, a) in picked.iter().enumerate() {
         for b in &picked[i + 1..] {
@@ -101,7 +126,9 @@ fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
 }
 
 fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
-    sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied()
+    sorted
+        .get(sorted.len().saturating_sub(1) * percent / 100)
+        .copied()
 }
 
 /// Returns how many nodes of the median size must be added to be below the warning level, both now and after
@@ -118,11 +145,18 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     let grown: Vec<PoolNeed> = space
         .pools
         .iter()
-        .map(|p| PoolNeed { bytes: (p.bytes as f64 * (1.0 + growth)) as u64, ..*p })
+        .map(|p| PoolNeed {
+            bytes: (p.bytes as f64 * (1.0 + growth)) as u64,
+            ..*p
+        })
         .collect();
     let now = peers_for(space.disks, space.pools, peer_bytes);
     let in_90_days = peers_for(space.disks, &grown, peer_bytes);
-    Some(PeerAdvice { peer_bytes, now, in_90_days })
+    Some(PeerAdvice {
+        peer_bytes,
+        now,
+        in_90_days,
+    })
 }
 
 /// Returns how many nodes of `peer_bytes` must be added to be below the warning level, or `None` if
@@ -143,7 +177,11 @@ fn peers_for(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option
     }
     while enough - few > 1 {
         let middle = (few + enough) / 2;
-        if is_enough(&added[..middle]) { enough = middle } else { few = middle }
+        if is_enough(&added[..middle]) {
+            enough = middle
+        } else {
+            few = middle
+        }
     }
     u32::try_from(enough).ok()
 }
@@ -196,12 +234,25 @@ mod tests {
 
     /// Forecasts for a half-full cluster: three disks of 100 GiB that hold three copies of 50 GiB.
     fn half_full(samples: &[UsageSample]) -> Option<Forecast> {
-        let (disks, pools) =
-            (disks(3, 100 * GIB), [PoolNeed { scheme: "3x".parse().unwrap(), bytes: 50 * GIB }]);
+        let (disks, pools) = (
+            disks(3, 100 * GIB),
+            [PoolNeed {
+                scheme: "3x".parse().unwrap(),
+                bytes: 50 * GIB,
+            }],
+        );
         let report = capacity(&disks, &pools);
         assert_eq!(report.ratio_ppm, 500_000);
         let now = samples.last().map_or(0, |s| s.at_ms);
-        forecast(samples, Space { disks: &disks, pools: &pools, report: &report }, now)
+        forecast(
+            samples,
+            Space {
+                disks: &disks,
+                pools: &pools,
+                report: &report,
+            },
+            now,
+        )
     }
 
     /// Returns one sample every six hours for `days` days, growing by `per_day` bytes per day and ending at
@@ -225,9 +276,19 @@ mod tests {
         let f = half_full(&samples).unwrap();
         let now = samples.last().unwrap().at_ms;
         // The thresholds are at 210, 255 and 300 GiB, and growth is 3 GiB per day.
-        assert_eq!([0, 1, 2].map(|i| days(&f, i, now)), [Some(20), Some(35), Some(50)]);
-        assert!((f.growth_per_day - 3 * GIB as i64).abs() < 1000 && f.samples == 41, "{f:?}");
-        assert_eq!(f.alarm_in_ms(now).map(|ms| ms / DAY), Some(20), "nothing varies");
+        assert_eq!(
+            [0, 1, 2].map(|i| days(&f, i, now)),
+            [Some(20), Some(35), Some(50)]
+        );
+        assert!(
+            (f.growth_per_day - 3 * GIB as i64).abs() < 1000 && f.samples == 41,
+            "{f:?}"
+        );
+        assert_eq!(
+            f.alarm_in_ms(now).map(|ms| ms / DAY),
+            Some(20),
+            "nothing varies"
+        );
         // 420 GiB after 90 days needs more than 600 GiB of usable capacity, a third of it in each zone.
         assert_eq!(
             (f.peers.peer_bytes, f.peers.now, f.peers.in_90_days),
@@ -242,14 +303,20 @@ mod tests {
         samples[20].needed_bytes *= 3;
         samples[21].needed_bytes /= 5;
         let f = half_full(&samples).unwrap();
-        assert!((f.growth_per_day - 3 * GIB as i64).abs() < GIB as i64 / 10, "{f:?}");
+        assert!(
+            (f.growth_per_day - 3 * GIB as i64).abs() < GIB as i64 / 10,
+            "{f:?}"
+        );
         assert!(f.growth_per_day_p90 >= f.growth_per_day);
     }
 
     #[test]
     fn what_does_not_grow_is_never_full_and_too_little_says_nothing() {
         let f = half_full(&steady(10, 0)).unwrap();
-        assert!(f.crossings.iter().all(|c| c.p50_ms.is_none() && !c.reached), "{f:?}");
+        assert!(
+            f.crossings.iter().all(|c| c.p50_ms.is_none() && !c.reached),
+            "{f:?}"
+        );
         assert_eq!((f.peers.now, f.peers.in_90_days), (Some(0), Some(0)));
         assert_eq!(half_full(&[]), None);
         assert_eq!(half_full(&steady(10, GIB)[..3]), None);
@@ -268,13 +335,34 @@ mod tests {
 
     #[test]
     fn what_is_reached_is_said_and_peers_are_counted_by_zones() {
-        let (disks, pools) =
-            (disks(3, 100 * GIB), [PoolNeed { scheme: "3x".parse().unwrap(), bytes: 90 * GIB }]);
+        let (disks, pools) = (
+            disks(3, 100 * GIB),
+            [PoolNeed {
+                scheme: "3x".parse().unwrap(),
+                bytes: 90 * GIB,
+            }],
+        );
         let report = capacity(&disks, &pools);
-        let samples: Vec<UsageSample> =
-            (0..20).map(|i| UsageSample { at_ms: i * DAY, needed_bytes: 270 * GIB }).collect();
-        let f = forecast(&samples, Space { disks: &disks, pools: &pools, report: &report }, 0).unwrap();
-        assert_eq!(f.crossings.iter().map(|c| c.reached).collect::<Vec<_>>(), [true, true, false]);
+        let samples: Vec<UsageSample> = (0..20)
+            .map(|i| UsageSample {
+                at_ms: i * DAY,
+                needed_bytes: 270 * GIB,
+            })
+            .collect();
+        let f = forecast(
+            &samples,
+            Space {
+                disks: &disks,
+                pools: &pools,
+                report: &report,
+            },
+            0,
+        )
+        .unwrap();
+        assert_eq!(
+            f.crossings.iter().map(|c| c.reached).collect::<Vec<_>>(),
+            [true, true, false]
+        );
         // With three copies in three zones, one more node adds no usable capacity. Each zone needs one.
         assert_eq!(f.peers.now, Some(3));
         assert_eq!(f.alarm_in_ms(0), None);
@@ -284,14 +372,30 @@ mod tests {
     /// quickly.
     #[test]
     fn no_advice_beyond_max_peers() {
-        let pools = [PoolNeed { scheme: "3x".parse().unwrap(), bytes: 1 << 60 }];
+        let pools = [PoolNeed {
+            scheme: "3x".parse().unwrap(),
+            bytes: 1 << 60,
+        }];
         assert_eq!(peers_for(&[], &pools, GIB), None);
         let disks: Vec<DiskSpace> = (1..=3u32).map(|n| disk_of(n, GIB)).collect();
         assert_eq!(peers_for(&disks, &pools, GIB), None);
-        let small = [PoolNeed { bytes: GIB, ..pools[0] }];
+        let small = [PoolNeed {
+            bytes: GIB,
+            ..pools[0]
+        }];
         // 3 GiB out of 5 is below 0.7, so two more nodes are enough.
         assert_eq!(peers_for(&disks, &small, GIB), Some(2));
-        assert_eq!(peers_for(&disks, &[PoolNeed { bytes: 1, ..pools[0] }], GIB), Some(0));
+        assert_eq!(
+            peers_for(
+                &disks,
+                &[PoolNeed {
+                    bytes: 1,
+                    ..pools[0]
+                }],
+                GIB
+            ),
+            Some(0)
+        );
     }
 
     fn disk_of(n: u32, max_bytes: u64) -> DiskSpace {

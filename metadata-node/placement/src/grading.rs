@@ -34,7 +34,11 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     let (live, suspect) = (count(PieceState::Live), count(PieceState::Suspect));
     let (needed, width) = (scheme.needed(), scheme.width());
     if live < needed {
-        return if live + suspect >= needed { Grade::Unavailable } else { Grade::Lost };
+        return if live + suspect >= needed {
+            Grade::Unavailable
+        } else {
+            Grade::Lost
+        };
     }
     // A scheme without redundancy is never graded better than `Warning`.
     if width == needed {
@@ -49,7 +53,10 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
 
 /// Returns how many more pieces a chunk can lose and remain readable, or `None` if it is already unreadable.
 pub fn margin(scheme: Scheme, pieces: &[PieceFact]) -> Option<usize> {
-    let live = pieces.iter().filter(|p| p.state == PieceState::Live).count();
+    let live = pieces
+        .iter()
+        .filter(|p| p.state == PieceState::Live)
+        .count();
     live.checked_sub(scheme.needed())
 }
 
@@ -57,7 +64,10 @@ impl GroupFacts {
     /// Calls `take` with piece states and the number of chunks that have them: once for all chunks without
     /// repair tickets, and once for each chunk with tickets.
     pub fn each(&self, mut take: impl FnMut(&[PieceFact], u64)) {
-        take(&self.row, self.chunks.saturating_sub(self.ticketed.len() as u64));
+        take(
+            &self.row,
+            self.chunks.saturating_sub(self.ticketed.len() as u64),
+        );
         for slots in &self.ticketed {
             let mut pieces = self.row.clone();
             for &slot in slots {
@@ -74,7 +84,9 @@ impl GroupFacts {
 pub fn tally(groups: impl IntoIterator<Item = GroupFacts>) -> GradeCounts {
     let mut counts = GradeCounts::default();
     for group in groups {
-        group.each(|pieces, chunks| counts.add(grade(group.scheme, group.rule_kept, pieces), chunks));
+        group.each(|pieces, chunks| {
+            counts.add(grade(group.scheme, group.rule_kept, pieces), chunks)
+        });
     }
     counts
 }
@@ -89,14 +101,23 @@ mod tests {
             's' => PieceState::Suspect,
             _ => PieceState::Missing,
         };
-        states.chars().map(|c| PieceFact { state: state(c) }).collect()
+        states
+            .chars()
+            .map(|c| PieceFact { state: state(c) })
+            .collect()
     }
 
     #[test]
     fn margins_are_the_losses_that_a_chunk_survives() {
         let margin = |scheme: &str, states| margin(scheme.parse().unwrap(), &facts(states));
-        assert_eq!(["LLL", "LLs", "Lmm", "ssm"].map(|s| margin("3x", s)), [Some(2), Some(1), Some(0), None]);
-        assert_eq!(["LLLLLL", "LLLLmm", "LLLmmm"].map(|s| margin("rs:4+2", s)), [Some(2), Some(0), None]);
+        assert_eq!(
+            ["LLL", "LLs", "Lmm", "ssm"].map(|s| margin("3x", s)),
+            [Some(2), Some(1), Some(0), None]
+        );
+        assert_eq!(
+            ["LLLLLL", "LLLLmm", "LLLmmm"].map(|s| margin("rs:4+2", s)),
+            [Some(2), Some(0), None]
+        );
     }
 
     #[test]
@@ -121,9 +142,17 @@ mod tests {
         ];
         for (scheme, states, expected) in table {
             let scheme: Scheme = scheme.parse().unwrap();
-            assert_eq!(grade(scheme, true, &facts(states)), expected, "{scheme} {states}");
+            assert_eq!(
+                grade(scheme, true, &facts(states)),
+                expected,
+                "{scheme} {states}"
+            );
         }
-        assert_eq!(grade("3x".parse().unwrap(), false, &facts("LLL")), Warning, "zone rule broken");
+        assert_eq!(
+            grade("3x".parse().unwrap(), false, &facts("LLL")),
+            Warning,
+            "zone rule broken"
+        );
     }
 
     #[test]
@@ -136,7 +165,10 @@ mod tests {
             ticketed: vec![vec![0], vec![0, 1], vec![2]],
         };
         let counts = tally([group]);
-        assert_eq!((counts.warning, counts.danger, counts.unavailable), (8, 1, 1));
+        assert_eq!(
+            (counts.warning, counts.danger, counts.unavailable),
+            (8, 1, 1)
+        );
         assert_eq!(counts.total(), 10);
         assert_eq!(counts.worst(), Grade::Unavailable);
     }

@@ -22,9 +22,19 @@ pub struct Halt {
 /// Detects a mass failure: more than one entire zone, or more than a quarter of the disks, marked down within
 /// `together_ms`. A single node never counts, or small clusters could never repair.
 pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option<Halt> {
-    let in_use: BTreeSet<DiskId> = snapshot.groups.iter().flat_map(|g| &g.slots).map(|s| s.disk).collect();
+    let in_use: BTreeSet<DiskId> = snapshot
+        .groups
+        .iter()
+        .flat_map(|g| &g.slots)
+        .map(|s| s.disk)
+        .collect();
     // Ignore disks without slots, which need no repair.
-    let disks = || snapshot.disks.values().filter(|f| in_use.contains(&f.candidate.disk));
+    let disks = || {
+        snapshot
+            .disks
+            .values()
+            .filter(|f| in_use.contains(&f.candidate.disk))
+    };
     let mut down: Vec<(u64, DiskId)> = disks()
         .filter(|f| f.state == DiskState::Down)
         .map(|f| (f.down_since_ms.unwrap_or(snapshot.now_ms), f.candidate.disk))
@@ -32,17 +42,28 @@ pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option
     down.sort_unstable();
     let of = disks().count();
     for (i, &(first, _)) in down.iter().enumerate() {
-        let together = down[i..].iter().take_while(|(at, _)| *at <= first.saturating_add(together_ms));
+        let together = down[i..]
+            .iter()
+            .take_while(|(at, _)| *at <= first.saturating_add(together_ms));
         let together: BTreeSet<DiskId> = together.map(|&(_, disk)| disk).collect();
         let facts = || disks().filter(|f| together.contains(&f.candidate.disk));
-        let nodes = facts().map(|f| &f.candidate.node).collect::<BTreeSet<_>>().len();
+        let nodes = facts()
+            .map(|f| &f.candidate.node)
+            .collect::<BTreeSet<_>>()
+            .len();
         let zones: BTreeSet<_> = facts().map(|f| &f.candidate.zone).collect();
         let whole = |zone: &&&wmall_proto::ZoneName| {
-            disks().filter(|f| f.candidate.zone == ***zone).all(|f| together.contains(&f.candidate.disk))
+            disks()
+                .filter(|f| f.candidate.zone == ***zone)
+                .all(|f| together.contains(&f.candidate.disk))
         };
         let whole_zones = zones.iter().filter(whole).count();
         if nodes > 1 && (whole_zones > 1 || together.len() * 4 > of) {
-            return Some(Halt { disks: together.into_iter().collect(), zones: zones.len(), of });
+            return Some(Halt {
+                disks: together.into_iter().collect(),
+                zones: zones.len(),
+                of,
+            });
         }
     }
     None
@@ -60,10 +81,23 @@ pub(crate) fn is_newly_down(fact: &DiskFact, now_ms: u64, together_ms: u64) -> b
 /// Newly down disks count too, because disks that disappear together are marked down at slightly different
 /// times.
 pub(crate) fn suspect_together(snapshot: &Snapshot, together_ms: u64) -> bool {
-    let in_use: BTreeSet<DiskId> = snapshot.groups.iter().flat_map(|g| &g.slots).map(|s| s.disk).collect();
-    let disks = || snapshot.disks.values().filter(|f| in_use.contains(&f.candidate.disk));
+    let in_use: BTreeSet<DiskId> = snapshot
+        .groups
+        .iter()
+        .flat_map(|g| &g.slots)
+        .map(|s| s.disk)
+        .collect();
+    let disks = || {
+        snapshot
+            .disks
+            .values()
+            .filter(|f| in_use.contains(&f.candidate.disk))
+    };
     let is_new = |fact: &&DiskFact| is_newly_down(fact, snapshot.now_ms, together_ms);
     let suspect = || disks().filter(|f| f.state == DiskState::Suspect || is_new(f));
-    let nodes = suspect().map(|f| &f.candidate.node).collect::<BTreeSet<_>>().len();
+    let nodes = suspect()
+        .map(|f| &f.candidate.node)
+        .collect::<BTreeSet<_>>()
+        .len();
     nodes > 1 && suspect().count() * 4 > disks().count()
 }

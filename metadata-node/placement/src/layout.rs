@@ -65,11 +65,20 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
         }
     }
     if *draft != Drafted::default() {
-        let weighted = drafted.disks.values().filter(|fact| fact.candidate.weight > 0);
-        drafted.zones = weighted.map(|fact| &fact.candidate.zone).collect::<BTreeSet<_>>().len();
+        let weighted = drafted
+            .disks
+            .values()
+            .filter(|fact| fact.candidate.weight > 0);
+        drafted.zones = weighted
+            .map(|fact| &fact.candidate.zone)
+            .collect::<BTreeSet<_>>()
+            .len();
     }
     let all = Budget::ALL;
-    let policy = Policy { together_ms: 0, override_halt: true };
+    let policy = Policy {
+        together_ms: 0,
+        override_halt: true,
+    };
     let mut stuck = 0;
     for _ in 0..MAX_PLANS {
         let plan = plan_repairs(&drafted, &policy, &all);
@@ -79,8 +88,12 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
         }
         // Treat every move as completing immediately.
         for planned in &plan.moves {
-            let at = drafted.groups.binary_search_by_key(&planned.group, |g| g.key);
-            let Some(group) = at.ok().and_then(|at| drafted.groups.get_mut(at)) else { continue };
+            let at = drafted
+                .groups
+                .binary_search_by_key(&planned.group, |g| g.key);
+            let Some(group) = at.ok().and_then(|at| drafted.groups.get_mut(at)) else {
+                continue;
+            };
             arrive(&mut drafted.disks, group, planned);
         }
     }
@@ -88,8 +101,14 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
 }
 
 /// Applies a move as if it had completed, and updates the free space of both disks.
-pub(crate) fn arrive(disks: &mut BTreeMap<DiskId, DiskFact>, group: &mut GroupFact, planned: &PlannedMove) {
-    let Some(slot) = group.slots.get_mut(usize::from(planned.slot)) else { return };
+pub(crate) fn arrive(
+    disks: &mut BTreeMap<DiskId, DiskFact>,
+    group: &mut GroupFact,
+    planned: &PlannedMove,
+) {
+    let Some(slot) = group.slots.get_mut(usize::from(planned.slot)) else {
+        return;
+    };
     slot.disk = planned.to;
     (slot.arriving, slot.piece) = (false, PieceState::Live);
     slot.sources.clear();
@@ -97,14 +116,21 @@ pub(crate) fn arrive(disks: &mut BTreeMap<DiskId, DiskFact>, group: &mut GroupFa
         if let Some(fact) = disks.get_mut(&disk) {
             for room in [&mut fact.free_bytes, &mut fact.last_bytes] {
                 let bytes = group.slot_bytes;
-                *room = if gives { room.saturating_add(bytes) } else { room.saturating_sub(bytes) };
+                *room = if gives {
+                    room.saturating_add(bytes)
+                } else {
+                    room.saturating_sub(bytes)
+                };
             }
         }
     }
 }
 
 fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
-    let mut preview = LayoutPreview { stuck, ..LayoutPreview::default() };
+    let mut preview = LayoutPreview {
+        stuck,
+        ..LayoutPreview::default()
+    };
     for disk in before.disks.keys() {
         preview.disks.insert(*disk, DiskChange::default());
     }
@@ -116,7 +142,8 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
             (leaves.slots, leaves.bytes_out) = (leaves.slots + 1, leaves.bytes_out + bytes);
             let comes = preview.disks.entry(to.disk).or_default();
             (comes.draft_slots, comes.bytes_in) = (comes.draft_slots + 1, comes.bytes_in + bytes);
-            (preview.slots, preview.bytes) = (preview.slots + u64::from(moves), preview.bytes + bytes);
+            (preview.slots, preview.bytes) =
+                (preview.slots + u64::from(moves), preview.bytes + bytes);
         }
     }
     for (disk, change) in preview.disks.iter_mut().filter(|(_, c)| c.draft_slots == 0) {
@@ -127,7 +154,9 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
             DiskState::Up if fact.draining => "it is being drained",
             DiskState::Up if fact.candidate.weight == 0 => "its weight is 0",
             DiskState::Up if fact.free_bytes == 0 => "it is full or does not accept writes",
-            DiskState::Up => "its share is less than a placement group, or the zone rule excludes it",
+            DiskState::Up => {
+                "its share is less than a placement group, or the zone rule excludes it"
+            }
         });
     }
     preview
@@ -145,24 +174,47 @@ mod tests {
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
         let c = cluster(&[1, 1, 1], &rows);
         let even = preview_layout(&c, &Drafted::default());
-        let slots =
-            |p: &LayoutPreview| p.disks.values().map(|d| (d.slots, d.draft_slots)).collect::<Vec<_>>();
-        assert!(even.slots <= 4 && even.disks[&DiskId(3)].draft_slots >= 3, "{even:?}");
+        let slots = |p: &LayoutPreview| {
+            p.disks
+                .values()
+                .map(|d| (d.slots, d.draft_slots))
+                .collect::<Vec<_>>()
+        };
+        assert!(
+            even.slots <= 4 && even.disks[&DiskId(3)].draft_slots >= 3,
+            "{even:?}"
+        );
         // Disk 3 gets half the weight of the others.
         let weights = BTreeMap::from([(DiskId(3), 1), (DiskId(1), 2), (DiskId(2), 2)]);
-        let light = preview_layout(&c, &Drafted { weights, ..Drafted::default() });
-        assert!(light.disks[&DiskId(3)].draft_slots < 4, "{:?}", slots(&light));
+        let light = preview_layout(
+            &c,
+            &Drafted {
+                weights,
+                ..Drafted::default()
+            },
+        );
+        assert!(
+            light.disks[&DiskId(3)].draft_slots < 4,
+            "{:?}",
+            slots(&light)
+        );
         assert_eq!(light.bytes, light.slots * 100);
         let sum = |of: fn(&DiskChange) -> u64| light.disks.values().map(of).sum::<u64>();
-        assert_eq!((sum(|d| d.bytes_in), sum(|d| d.bytes_out)), (light.bytes, light.bytes));
+        assert_eq!(
+            (sum(|d| d.bytes_in), sum(|d| d.bytes_out)),
+            (light.bytes, light.bytes)
+        );
         assert_eq!(sum(|d| d.draft_slots), 12);
     }
 
     #[test]
     fn a_disk_that_gets_nothing_has_a_reason() {
         let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
-        let why =
-            |c: &Snapshot| preview_layout(c, &Drafted::default()).disks[&DiskId(4)].why_nothing.unwrap();
+        let why = |c: &Snapshot| {
+            preview_layout(c, &Drafted::default()).disks[&DiskId(4)]
+                .why_nothing
+                .unwrap()
+        };
         assert!(why(&c).contains("less than a placement group"));
         c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 0;
         assert!(why(&c).contains("full"));

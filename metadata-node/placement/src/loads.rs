@@ -39,7 +39,10 @@ pub(crate) struct Loads {
 
 impl Loads {
     pub(crate) fn of(snapshot: &Snapshot, budget: &Budget) -> Self {
-        let shares = snapshot.disks.values().filter(|f| f.state != DiskState::Down && !f.draining);
+        let shares = snapshot
+            .disks
+            .values()
+            .filter(|f| f.state != DiskState::Down && !f.draining);
         let mut loads = Self {
             slots: BTreeMap::new(),
             pools: BTreeMap::new(),
@@ -51,8 +54,16 @@ impl Loads {
             bytes_from: BTreeMap::new(),
             link_to: BTreeMap::new(),
             link_from: BTreeMap::new(),
-            free: snapshot.disks.iter().map(|(disk, fact)| (*disk, fact.free_bytes)).collect(),
-            last: snapshot.disks.iter().map(|(disk, fact)| (*disk, fact.last_bytes)).collect(),
+            free: snapshot
+                .disks
+                .iter()
+                .map(|(disk, fact)| (*disk, fact.free_bytes))
+                .collect(),
+            last: snapshot
+                .disks
+                .iter()
+                .map(|(disk, fact)| (*disk, fact.last_bytes))
+                .collect(),
         };
         for group in &snapshot.groups {
             for slot in &group.slots {
@@ -62,7 +73,12 @@ impl Loads {
                 if let Some(source) = slot.sources.first().filter(|_| slot.arriving) {
                     // An unresponsive disk transfers nothing, so its moves are not charged to its node's
                     // link.
-                    let up = |disk: &DiskId| snapshot.disks.get(disk).filter(|f| f.state == DiskState::Up);
+                    let up = |disk: &DiskId| {
+                        snapshot
+                            .disks
+                            .get(disk)
+                            .filter(|f| f.state == DiskState::Up)
+                    };
                     let node = |disk: &DiskId| up(disk).map(|f| f.candidate.node.clone());
                     loads.add_inbound(slot.disk, node(&slot.disk), group.slot_bytes);
                     loads.add_outbound(*source, node(source), group.slot_bytes);
@@ -76,10 +92,12 @@ impl Loads {
         *self.to.entry(disk).or_default() += 1;
         *self.bytes_to.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
         let on_link = counted(bytes, self.budget.link_bytes);
-        node.into_iter().for_each(|node| *self.link_to.entry(node).or_default() += on_link);
+        node.into_iter()
+            .for_each(|node| *self.link_to.entry(node).or_default() += on_link);
         // Reserve the space for the incoming pieces.
         for room in [&mut self.free, &mut self.last] {
-            room.entry(disk).and_modify(|free| *free = free.saturating_sub(bytes));
+            room.entry(disk)
+                .and_modify(|free| *free = free.saturating_sub(bytes));
         }
     }
 
@@ -87,7 +105,8 @@ impl Loads {
         *self.from.entry(disk).or_default() += 1;
         *self.bytes_from.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
         let on_link = counted(bytes, self.budget.link_bytes);
-        node.into_iter().for_each(|node| *self.link_from.entry(node).or_default() += on_link);
+        node.into_iter()
+            .for_each(|node| *self.link_from.entry(node).or_default() += on_link);
     }
 
     pub(crate) fn bytes_to(&self, disk: DiskId) -> u64 {
@@ -115,7 +134,11 @@ impl Loads {
     }
 
     pub(crate) fn free(&self, disk: DiskId, reason: Reason) -> u64 {
-        let room = if reason == Reason::Lost { &self.last } else { &self.free };
+        let room = if reason == Reason::Lost {
+            &self.last
+        } else {
+            &self.free
+        };
         room.get(&disk).copied().unwrap_or(0)
     }
 
@@ -132,7 +155,9 @@ impl Loads {
         (to, to_node): (DiskId, Option<NodeName>),
     ) {
         let pool = group.key.0;
-        self.slots.entry((pool, from)).and_modify(|slots| lower(slots, 1));
+        self.slots
+            .entry((pool, from))
+            .and_modify(|slots| lower(slots, 1));
         *self.slots.entry((pool, to)).or_default() += 1;
         self.add_inbound(to, to_node, group.slot_bytes);
         if from_node.is_some() {
@@ -153,21 +178,31 @@ impl Loads {
             hasher.update(&f.candidate.disk.0.to_le_bytes());
             *hasher.finalize().as_bytes()
         };
-        load(a, b).cmp(&load(b, a)).then_with(|| tie(a).cmp(&tie(b)))
+        load(a, b)
+            .cmp(&load(b, a))
+            .then_with(|| tie(a).cmp(&tie(b)))
     }
 
     /// Returns whether any disk deviates from its fair share of any pool by more than the tolerance.
     pub(crate) fn is_uneven<'a>(&self, disks: impl Iterator<Item = &'a DiskFact>) -> bool {
         let pools: Vec<PoolId> = self.pools.keys().copied().collect();
         let mut disks = disks.filter(|f| f.state != DiskState::Down && !f.draining);
-        disks.any(|f| pools.iter().any(|&pool| self.excess(pool, f).abs() > self.allowed(pool, f)))
+        disks.any(|f| {
+            pools
+                .iter()
+                .any(|&pool| self.excess(pool, f).abs() > self.allowed(pool, f))
+        })
     }
 
     /// Returns a disk's fair share of the pool's slots, multiplied by the total weight to avoid rounding.
     fn share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
         let counts = disk.state != DiskState::Down && !disk.draining;
         let total = i128::from(self.pools.get(&pool).copied().unwrap_or(0));
-        if counts { total * i128::from(disk.candidate.weight) } else { 0 }
+        if counts {
+            total * i128::from(disk.candidate.weight)
+        } else {
+            0
+        }
     }
 
     /// Returns the disk's load minus its fair share, in the same unit as `share`.

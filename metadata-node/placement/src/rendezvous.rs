@@ -49,15 +49,28 @@ pub fn propose_rows(
     for group in 0..1u32 << pg_bits {
         let row = best_row(&usable, &rule, width, group, salt);
         if row.len() < width {
-            let nodes = usable.iter().map(|c| &c.node).collect::<BTreeSet<_>>().len();
+            let nodes = usable
+                .iter()
+                .map(|c| &c.node)
+                .collect::<BTreeSet<_>>()
+                .len();
             let (zones, places) = (zones.len(), row.len());
             let per_zone = rule.per_zone;
-            return Err(PlacementError::TooFewNodes { width, per_zone, nodes, zones, places });
+            return Err(PlacementError::TooFewNodes {
+                width,
+                per_zone,
+                nodes,
+                zones,
+                places,
+            });
         }
         rows.push(row);
     }
     balance(&mut rows, &usable, &rule);
-    Ok(rows.into_iter().map(|row| row.into_iter().map(|c| c.disk).collect()).collect())
+    Ok(rows
+        .into_iter()
+        .map(|row| row.into_iter().map(|c| c.disk).collect())
+        .collect())
 }
 
 /// Builds a replica set by repeatedly taking the highest-scoring disk that is allowed. This fills the set
@@ -70,7 +83,8 @@ fn best_row<'a>(
     group: u32,
     salt: u64,
 ) -> Vec<&'a Candidate> {
-    let mut ranked: Vec<(f64, &Candidate)> = usable.iter().map(|c| (score(c, group, salt), *c)).collect();
+    let mut ranked: Vec<(f64, &Candidate)> =
+        usable.iter().map(|c| (score(c, group, salt), *c)).collect();
     ranked.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.disk.cmp(&b.1.disk)));
     let mut row: Vec<&Candidate> = Vec::with_capacity(width);
     for (_, candidate) in ranked {
@@ -129,7 +143,10 @@ mod tests {
         let rows = propose_rows(&five, 3, 10, 7).unwrap();
         let ideal = 1024.0 * 3.0 / 5.0;
         for (disk, load) in loads(&rows) {
-            assert!((load as f64 - ideal).abs() <= ideal * 0.05 + 1.0, "{disk}: {load} of {ideal}");
+            assert!(
+                (load as f64 - ideal).abs() <= ideal * 0.05 + 1.0,
+                "{disk}: {load} of {ideal}"
+            );
         }
     }
 
@@ -138,7 +155,13 @@ mod tests {
         let two = candidates(&[(1, 1), (1, 1), (2, 0)]);
         assert_eq!(
             propose_rows(&two, 3, 4, 0),
-            Err(PlacementError::TooFewNodes { width: 3, per_zone: 3, nodes: 2, zones: 1, places: 2 })
+            Err(PlacementError::TooFewNodes {
+                width: 3,
+                per_zone: 3,
+                nodes: 2,
+                zones: 1,
+                places: 2
+            })
         );
     }
 

@@ -47,12 +47,25 @@ struct NeededMove<'a> {
 pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> RepairPlan {
     let halted = vanished_together(snapshot, policy.together_ms).filter(|_| !policy.override_halt);
     if halted.is_some() {
-        return RepairPlan { halted, ..RepairPlan::default() };
+        return RepairPlan {
+            halted,
+            ..RepairPlan::default()
+        };
     }
     let hasty = !policy.override_halt && suspect_together(snapshot, policy.together_ms);
     let mut plan = RepairPlan::default();
-    let mut planner = Planner { snapshot, policy, budget, hasty, loads: Loads::of(snapshot, budget) };
-    let mut wants: Vec<NeededMove<'_>> = snapshot.groups.iter().flat_map(|g| planner.wants(g)).collect();
+    let mut planner = Planner {
+        snapshot,
+        policy,
+        budget,
+        hasty,
+        loads: Loads::of(snapshot, budget),
+    };
+    let mut wants: Vec<NeededMove<'_>> = snapshot
+        .groups
+        .iter()
+        .flat_map(|g| planner.wants(g))
+        .collect();
     wants.sort_by_key(|w| (w.rank, w.group.key, w.slot));
     // Move only one slot per replica set, even if several are lost. A second move would have to be planned
     // against the next version of the set.
@@ -66,12 +79,16 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
         match planner.place(&want) {
             Placed::On(to) => {
                 touched.insert(want.group.key);
-                plan.moves.push(planner.charge(want.group, want.slot, to, reason));
+                plan.moves
+                    .push(planner.charge(want.group, want.slot, to, reason));
             }
             Placed::Later => *plan.waiting.entry(reason).or_default() += 1,
             Placed::Nowhere => {
                 *plan.stuck.entry(reason).or_default() += 1;
-                *plan.stuck_on.entry(want.group.slots[want.slot].disk).or_default() += 1;
+                *plan
+                    .stuck_on
+                    .entry(want.group.slots[want.slot].disk)
+                    .or_default() += 1;
             }
         }
     }
@@ -115,7 +132,11 @@ impl<'a> Planner<'a> {
         if self.readable(group) < group.needed && group.slot_bytes > 0 {
             return Vec::new();
         }
-        let margin = if group.slot_bytes > 0 { live.saturating_sub(group.needed) } else { group.slots.len() };
+        let margin = if group.slot_bytes > 0 {
+            live.saturating_sub(group.needed)
+        } else {
+            group.slots.len()
+        };
         let breach = self.breach(group);
         let reason = |slot: usize| {
             let fact = self.disk(group.slots[slot].disk);
@@ -125,12 +146,15 @@ impl<'a> Planner<'a> {
                 DiskState::Down => Some(Reason::Lost),
                 // Skip the grace period if one more failure would lose data, unless the slot is still moving
                 // to this disk: that move would only start over.
-                DiskState::Suspect if margin == 0 && !self.hasty && group.slots[slot].sources.is_empty() => {
+                DiskState::Suspect
+                    if margin == 0 && !self.hasty && group.slots[slot].sources.is_empty() =>
+                {
                     Some(Reason::Lost)
                 }
                 DiskState::Up if !group.slots[slot].sources.is_empty() => {
                     // A full disk cannot finish receiving the slot.
-                    let full = fact.is_some_and(|f| f.free_bytes == 0) && group.slots[slot].arriving;
+                    let full =
+                        fact.is_some_and(|f| f.free_bytes == 0) && group.slots[slot].arriving;
                     full.then_some(Reason::Drain)
                 }
                 DiskState::Up if fact.is_some_and(DiskFact::leaves) => Some(Reason::Drain),
@@ -141,7 +165,13 @@ impl<'a> Planner<'a> {
         let want = |slot: usize| {
             let reason = reason(slot)?;
             let hazard = Reverse(choose(live, margin + 1));
-            let rank = (reason != Reason::Lost, margin, hazard, reason, Reverse(group.slot_bytes));
+            let rank = (
+                reason != Reason::Lost,
+                margin,
+                hazard,
+                reason,
+                Reverse(group.slot_bytes),
+            );
             Some(NeededMove { rank, group, slot })
         };
         (0..group.slots.len()).filter_map(want).collect()
@@ -151,24 +181,32 @@ impl<'a> Planner<'a> {
     /// died during a move is still readable at its source.
     fn readable(&self, group: &GroupFact) -> usize {
         let answers = |disk: &DiskId| self.disk(*disk).is_some_and(|f| f.state == DiskState::Up);
-        let is_readable = |s: &&SlotFact| s.piece == PieceState::Live || s.sources.iter().any(answers);
+        let is_readable =
+            |s: &&SlotFact| s.piece == PieceState::Live || s.sources.iter().any(answers);
         group.slots.iter().filter(is_readable).count()
     }
 
     /// Returns whether the disk went down so recently that repair should wait to see if others follow.
     fn awaits_more_failures(&self, fact: &DiskFact) -> bool {
-        !self.policy.override_halt && is_newly_down(fact, self.snapshot.now_ms, self.policy.together_ms)
+        !self.policy.override_halt
+            && is_newly_down(fact, self.snapshot.now_ms, self.policy.together_ms)
     }
 
     /// Returns a slot that violates the zone rule within its replica set, if any.
     fn breach(&self, group: &GroupFact) -> Option<usize> {
         let rule = ZoneRule::new(group.slots.len(), self.snapshot.zones);
-        let row: Vec<&Candidate> =
-            group.slots.iter().filter_map(|s| self.disk(s.disk)).map(|f| &f.candidate).collect();
+        let row: Vec<&Candidate> = group
+            .slots
+            .iter()
+            .filter_map(|s| self.disk(s.disk))
+            .map(|f| &f.candidate)
+            .collect();
         if row.len() < group.slots.len() || rule.keeps(&row) {
             return None;
         }
-        (0..row.len()).rev().find(|&slot| !rule.allows(&without(&row, slot), row[slot]))
+        (0..row.len())
+            .rev()
+            .find(|&slot| !rule.allows(&without(&row, slot), row[slot]))
     }
 
     /// Chooses the destination for a slot: the least loaded disk relative to its weight, under the zone rule
@@ -211,14 +249,23 @@ impl<'a> Planner<'a> {
         let is_source = |f: &DiskFact| others_sources.contains(&f.candidate.node);
         // The slots of a replaced disk go to its successor, and elsewhere only if the successor is not
         // eligible.
-        let successor = self.disk(from).and_then(|f| f.successor).and_then(|disk| self.disk(disk));
+        let successor = self
+            .disk(from)
+            .and_then(|f| f.successor)
+            .and_then(|disk| self.disk(disk));
         if let Some(successor) = successor.filter(|f| fits_at_all(f, &strict)) {
             let disk = successor.candidate.disk;
-            let now = self.has_inbound_budget(successor, group.slot_bytes, part) && !is_source(successor);
+            let now =
+                self.has_inbound_budget(successor, group.slot_bytes, part) && !is_source(successor);
             return if now { Placed::On(disk) } else { Placed::Later };
         }
         // Only a lost slot may be placed in violation of the zone rule.
-        let rules = [strict, ZoneRule { per_zone: usize::MAX }];
+        let rules = [
+            strict,
+            ZoneRule {
+                per_zone: usize::MAX,
+            },
+        ];
         let tries = if reason == Reason::Lost { 2 } else { 1 };
         for rule in &rules[..tries] {
             let fits = |f: &&DiskFact| fits_at_all(f, rule) && !is_source(f);
@@ -227,10 +274,11 @@ impl<'a> Planner<'a> {
             // Prefer a disk below its fair share, where the slot can stay. Consider only disks with budget
             // left, so that the slot never waits for a disk that may be stalled.
             let settled = |f: &DiskFact| !self.loads.is_below_share(group.key.0, f);
-            let best = fitting
-                .iter()
-                .filter(within)
-                .min_by(|a, b| settled(a).cmp(&settled(b)).then_with(|| self.loads.compare(group.key, a, b)));
+            let best = fitting.iter().filter(within).min_by(|a, b| {
+                settled(a)
+                    .cmp(&settled(b))
+                    .then_with(|| self.loads.compare(group.key, a, b))
+            });
             match best {
                 Some(best) => return Placed::On(best.candidate.disk),
                 None if !fitting.is_empty() => return Placed::Later,
@@ -262,19 +310,38 @@ impl<'a> Planner<'a> {
     /// Returns whether the outbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_outbound_budget(&self, from: DiskId, bytes: u64) -> bool {
         let more = |under_way: u64, all: u64| fits(under_way, bytes, all, all);
-        let link = self.disk(from).map_or(0, |f| self.loads.link_from(&f.candidate.node));
+        let link = self
+            .disk(from)
+            .map_or(0, |f| self.loads.link_from(&f.candidate.node));
         self.loads.from(from) < self.budget.from_disk
             && more(self.loads.bytes_from(from), self.budget.disk_bytes)
             && more(link, self.budget.link_bytes)
     }
 
-    fn charge(&mut self, group: &GroupFact, slot: usize, to: DiskId, reason: Reason) -> PlannedMove {
+    fn charge(
+        &mut self,
+        group: &GroupFact,
+        slot: usize,
+        to: DiskId,
+        reason: Reason,
+    ) -> PlannedMove {
         let from = group.slots[slot].disk;
         let answers = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
         let node = |disk: DiskId| self.disk(disk).map(|f| f.candidate.node.clone());
-        self.loads.moved(group, (from, answers.then(|| node(from)).flatten()), (to, node(to)));
+        self.loads.moved(
+            group,
+            (from, answers.then(|| node(from)).flatten()),
+            (to, node(to)),
+        );
         let (key, row_version) = (group.key, group.row_version);
-        PlannedMove { group: key, slot: slot as u8, from, to, row_version, reason }
+        PlannedMove {
+            group: key,
+            slot: slot as u8,
+            from,
+            to,
+            row_version,
+            reason,
+        }
     }
 }
 
@@ -282,11 +349,17 @@ impl<'a> Planner<'a> {
 /// data, as a proxy for the expected time to loss at equal margin: a wide erasure code with one spare shard
 /// is at more risk than two copies.
 fn choose(n: usize, k: usize) -> u128 {
-    (0..k).fold(1, |ways, i| ways * n.saturating_sub(i) as u128 / (i as u128 + 1))
+    (0..k).fold(1, |ways, i| {
+        ways * n.saturating_sub(i) as u128 / (i as u128 + 1)
+    })
 }
 
 fn without<'c>(row: &[&'c Candidate], slot: usize) -> Vec<&'c Candidate> {
-    row.iter().enumerate().filter(|&(i, _)| i != slot).map(|(_, c)| *c).collect()
+    row.iter()
+        .enumerate()
+        .filter(|&(i, _)| i != slot)
+        .map(|(_, c)| *c)
+        .collect()
 }
 
 #[cfg(test)]

@@ -21,7 +21,10 @@ impl Savings {
     /// Records that an object of `age_ms` frees `bytes` at the age `due_ms`.
     pub fn add(&mut self, age_ms: u64, due_ms: u64, bytes: i64) {
         if age_ms < due_ms && due_ms / DAY < HORIZON_DAYS {
-            *self.stored.entry((due_ms - age_ms).div_ceil(DAY)).or_default() += bytes;
+            *self
+                .stored
+                .entry((due_ms - age_ms).div_ceil(DAY))
+                .or_default() += bytes;
         }
         if age_ms < RECENT {
             *self.recent.entry(due_ms.div_ceil(DAY)).or_default() += bytes;
@@ -30,8 +33,13 @@ impl Savings {
 
     /// Adds the savings of other objects.
     pub fn merge(&mut self, other: &Self) {
-        for (own, other) in [(&mut self.stored, &other.stored), (&mut self.recent, &other.recent)] {
-            other.iter().for_each(|(day, bytes)| *own.entry(*day).or_default() += bytes);
+        for (own, other) in [
+            (&mut self.stored, &other.stored),
+            (&mut self.recent, &other.recent),
+        ] {
+            other
+                .iter()
+                .for_each(|(day, bytes)| *own.entry(*day).or_default() += bytes);
         }
     }
 
@@ -39,7 +47,8 @@ impl Savings {
     pub(crate) fn daily_growth(&self, per_day: f64, span_ms: u64) -> impl Iterator<Item = f64> {
         let days = span_ms.clamp(1, RECENT) as f64 / DAY as f64;
         (0..HORIZON_DAYS).scan(0.0, move |of_future, day| {
-            let on_day = |bytes: &BTreeMap<u64, i64>| bytes.get(&day).map_or(0.0, |bytes| *bytes as f64);
+            let on_day =
+                |bytes: &BTreeMap<u64, i64>| bytes.get(&day).map_or(0.0, |bytes| *bytes as f64);
             *of_future += on_day(&self.recent) / days;
             Some(per_day - of_future.min(per_day.max(0.0)) - on_day(&self.stored))
         })
@@ -65,7 +74,9 @@ mod tests {
     fn days(bytes: f64, due_days: u64, saved: i64) -> Option<u64> {
         let mut savings = Savings::default();
         (0..30).for_each(|age| savings.add(age * DAY + DAY / 2, due_days * DAY, saved));
-        savings.time_to_grow(bytes, 1000.0, RECENT).map(|ms| ms / DAY)
+        savings
+            .time_to_grow(bytes, 1000.0, RECENT)
+            .map(|ms| ms / DAY)
     }
 
     #[test]

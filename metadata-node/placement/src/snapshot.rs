@@ -83,7 +83,10 @@ pub struct GroupFact {
 
 impl GroupFact {
     pub(crate) fn live(&self) -> usize {
-        self.slots.iter().filter(|s| s.piece == PieceState::Live).count()
+        self.slots
+            .iter()
+            .filter(|s| s.piece == PieceState::Live)
+            .count()
     }
 
     pub(crate) fn moves(&self) -> bool {
@@ -107,6 +110,9 @@ pub struct Snapshot {
 impl Snapshot {
     /// Returns whether any disk is still backfilling a slot that was moved to it.
     pub fn is_anything_arriving(&self) -> bool {
-        self.groups.iter().flat_map(|g| &g.slots).any(|s| s.arriving && !s.sources.is_empty())
+        self.groups
+            .iter()
+            .flat_map(|g| &g.slots)
+            .any(|s| s.arriving && !s.sources.is_empty())
     }
 }

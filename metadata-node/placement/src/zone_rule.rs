@@ -25,12 +25,17 @@ pub struct ZoneRule {
 impl ZoneRule {
     /// Returns the rule for `width` pieces spread over `zones` zones.
     pub fn new(width: usize, zones: usize) -> Self {
-        Self { per_zone: width.div_ceil(zones.max(1)) }
+        Self {
+            per_zone: width.div_ceil(zones.max(1)),
+        }
     }
 
     /// Returns whether `next` may be added to the partial replica set `row`.
     pub fn allows(&self, row: &[&Candidate], next: &Candidate) -> bool {
-        self.has_room(row.iter().map(|c| (&c.node, &c.zone)), (&next.node, &next.zone))
+        self.has_room(
+            row.iter().map(|c| (&c.node, &c.zone)),
+            (&next.node, &next.zone),
+        )
     }
 
     /// Returns whether a complete replica set satisfies the rule.

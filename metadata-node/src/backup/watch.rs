@@ -39,8 +39,15 @@ impl BackupWatch {
     pub(super) fn begin(&self, every_ms: u64) {
         let (begun_ms, newest_ms, good_at) = (None, None, None);
         let (write_failed, look_failed, damaged) = (None, None, None);
-        *self.lock() =
-            Some(KnownBackups { every_ms, begun_ms, newest_ms, good_at, write_failed, look_failed, damaged });
+        *self.lock() = Some(KnownBackups {
+            every_ms,
+            begun_ms,
+            newest_ms,
+            good_at,
+            write_failed,
+            look_failed,
+            damaged,
+        });
     }
 
     /// Records the result of a directory scan: the time of this member's newest backup, or an error.
@@ -74,7 +81,12 @@ impl BackupWatch {
             }
             match outcome {
                 Err(why) => known.damaged = Some((file, why)),
-                Ok(()) if known.damaged.as_ref().is_some_and(|(damaged, _)| *damaged == file) => {
+                Ok(())
+                    if known
+                        .damaged
+                        .as_ref()
+                        .is_some_and(|(damaged, _)| *damaged == file) =>
+                {
                     known.damaged = None;
                 }
                 Ok(()) => {}
@@ -103,10 +115,21 @@ impl BackupWatch {
             known.begun_ms.get_or_insert(now_ms);
         }
         let last_ms = known.newest_ms.or(known.begun_ms).unwrap_or(now_ms);
-        let failed = known.write_failed.clone().or_else(|| known.look_failed.clone());
-        let damaged = known.damaged.as_ref().map(|(file, why)| bounded(format!("{file}: {why}")));
+        let failed = known
+            .write_failed
+            .clone()
+            .or_else(|| known.look_failed.clone());
+        let damaged = known
+            .damaged
+            .as_ref()
+            .map(|(file, why)| bounded(format!("{file}: {why}")));
         let age_ms = now_ms.saturating_sub(last_ms);
-        Some(BackupStatus { every_ms: known.every_ms, age_ms, failed, damaged })
+        Some(BackupStatus {
+            every_ms: known.every_ms,
+            age_ms,
+            failed,
+            damaged,
+        })
     }
 }
 
@@ -131,7 +154,12 @@ pub(super) fn is_due(
 }
 
 fn bounded(mut why: String) -> String {
-    why.truncate((0..=MAX_REASON).rev().find(|at| why.is_char_boundary(*at)).unwrap_or(0));
+    why.truncate(
+        (0..=MAX_REASON)
+            .rev()
+            .find(|at| why.is_char_boundary(*at))
+            .unwrap_or(0),
+    );
     why
 }
 
@@ -140,7 +168,12 @@ mod tests {
     use super::*;
 
     fn status(age_ms: u64, failed: Option<&str>) -> Option<BackupStatus> {
-        Some(BackupStatus { every_ms: 100, age_ms, failed: failed.map(Into::into), damaged: None })
+        Some(BackupStatus {
+            every_ms: 100,
+            age_ms,
+            failed: failed.map(Into::into),
+            damaged: None,
+        })
     }
 
     #[test]
@@ -148,29 +181,53 @@ mod tests {
         let watch = BackupWatch::default();
         assert_eq!(watch.status(5), None, "no [backup]");
         watch.begin(100);
-        assert_eq!(watch.status(0), status(0, None), "the clock has yet to begin");
+        assert_eq!(
+            watch.status(0),
+            status(0, None),
+            "the clock has yet to begin"
+        );
         assert_eq!(watch.status(1000), status(0, None));
-        assert_eq!(watch.status(1300), status(300, None), "there has been none since the start");
+        assert_eq!(
+            watch.status(1300),
+            status(300, None),
+            "there has been none since the start"
+        );
         watch.looked(Ok(Some(900)));
         assert_eq!(watch.status(1300), status(400, None));
         watch.wrote(Err("full".into()));
         watch.looked(Ok(Some(900)));
-        assert_eq!(watch.status(1300), status(400, Some("full")), "a look mends no write");
+        assert_eq!(
+            watch.status(1300),
+            status(400, Some("full")),
+            "a look mends no write"
+        );
         watch.wrote(Ok(1300));
         watch.looked(Err("gone".into()));
         assert_eq!(watch.status(1310), status(10, Some("gone")));
         watch.looked(Ok(None));
-        assert_eq!(watch.status(1310), status(310, None), "and a file that was taken away is none");
+        assert_eq!(
+            watch.status(1310),
+            status(310, None),
+            "and a file that was taken away is none"
+        );
         let damaged = || watch.status(1310).unwrap().damaged;
-        let before = watch.since_good().expect("the last one was read back when it was written");
+        let before = watch
+            .since_good()
+            .expect("the last one was read back when it was written");
         watch.read_back("a.snap".into(), Err("its hash is another".into()));
-        assert!(watch.since_good() >= Some(before), "a damaged file is no good one");
+        assert!(
+            watch.since_good() >= Some(before),
+            "a damaged file is no good one"
+        );
         watch.read_back("b.snap".into(), Ok(()));
         assert_eq!(damaged().unwrap(), "a.snap: its hash is another");
         watch.retain(|file| file == "b.snap");
         assert_eq!(damaged(), None);
         watch.wrote(Err("ä".repeat(MAX_REASON)));
-        assert_eq!(watch.status(1310).unwrap().failed.unwrap().len(), MAX_REASON);
+        assert_eq!(
+            watch.status(1310).unwrap().failed.unwrap().len(),
+            MAX_REASON
+        );
     }
 
     #[test]
@@ -178,7 +235,10 @@ mod tests {
         let hour = 3_600_000;
         let due = |now, newest, since_try, failed| is_due(hour, now, newest, (since_try, failed));
         assert!(!due(hour, Some(1), 5000, false) && due(hour + 1, Some(1), 5000, false));
-        assert!(due(1, Some(9 * hour), hour, false), "a file of the future stops nothing");
+        assert!(
+            due(1, Some(9 * hour), hour, false),
+            "a file of the future stops nothing"
+        );
         assert!(!due(9 * hour, None, 59_999, false) && due(9 * hour, None, 60_000, false));
         assert!(!due(9 * hour, Some(1), 359_999, true) && due(9 * hour, Some(1), 360_000, true));
         let due = |since_try, failed| is_due(1000, 9000, None, (since_try, failed));

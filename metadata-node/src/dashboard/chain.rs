@@ -40,19 +40,34 @@ impl ChainWatch {
     /// Creates the poller. Fails if the genesis or the credential files cannot be loaded.
     pub(super) fn new(config: &ChainConfig) -> Result<Self, ChainError> {
         let client = Network::open(config, LIMIT)?;
-        Ok(Self { client, latest: watch::Sender::new(None), asked: Notify::new() })
+        Ok(Self {
+            client,
+            latest: watch::Sender::new(None),
+            asked: Notify::new(),
+        })
     }
 
     /// Polls the validators until the future is dropped.
     pub(super) async fn run(&self) {
         loop {
             let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
-            let (answers, links, backlog) =
-                tokio::join!(self.client.statuses(), self.client.links(), self.client.backlog_findings());
+            let (answers, links, backlog) = tokio::join!(
+                self.client.statuses(),
+                self.client.links(),
+                self.client.backlog_findings()
+            );
             let network = links.status();
-            let findings = [chain_health(&answers), network.findings(&CHAIN_NETWORK), backlog].concat();
+            let findings = [
+                chain_health(&answers),
+                network.findings(&CHAIN_NETWORK),
+                backlog,
+            ]
+            .concat();
             let all = answers.into_iter().map(|(address, status)| match status {
-                Err(_) => Validator { name: address.to_string(), answer: None },
+                Err(_) => Validator {
+                    name: address.to_string(),
+                    answer: None,
+                },
                 Ok(status) => Validator {
                     name: status.name,
                     answer: Some(ValidatorAnswer {
@@ -79,7 +94,10 @@ impl ChainWatch {
     pub(super) async fn validators(&self) -> Vec<Validator> {
         let mut latest = self.latest.subscribe();
         let recent = |heard: &Option<Heard>| {
-            heard.as_ref().filter(|heard| heard.at.elapsed() < OLD).map(|heard| heard.validators.clone())
+            heard
+                .as_ref()
+                .filter(|heard| heard.at.elapsed() < OLD)
+                .map(|heard| heard.validators.clone())
         };
         let seen = recent(&latest.borrow_and_update());
         self.asked.notify_one();
@@ -93,19 +111,28 @@ impl ChainWatch {
     /// Returns the health findings from the latest poll without waiting, and triggers a new poll.
     pub(super) fn findings(&self) -> Vec<Finding> {
         self.asked.notify_one();
-        self.latest.borrow().as_ref().map(|heard| heard.findings.clone()).unwrap_or_default()
+        self.latest
+            .borrow()
+            .as_ref()
+            .map(|heard| heard.findings.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the links between the validators, from the latest poll.
     pub(super) fn network(&self) -> NetworkStatus {
-        self.latest.borrow().as_ref().map(|heard| heard.network.clone()).unwrap_or_default()
+        self.latest
+            .borrow()
+            .as_ref()
+            .map(|heard| heard.network.clone())
+            .unwrap_or_default()
     }
 
     /// Fetches the final block at `height` and verifies its proof.
     pub(super) async fn block(&self, height: u64) -> Result<BlockFacts, ChainError> {
         let found = tokio::time::timeout(PROOF_LIMIT, self.client.export(height)).await;
-        let (found, epochs) =
-            found.map_err(|_| ChainError::Unreachable(format!("no response within {PROOF_LIMIT:?}")))??;
+        let (found, epochs) = found.map_err(|_| {
+            ChainError::Unreachable(format!("no response within {PROOF_LIMIT:?}"))
+        })??;
         let (header, checkpoint) = (&found.block.header, &found.checkpoint.checkpoint);
         Ok(BlockFacts {
             height,
@@ -113,11 +140,19 @@ impl ChainWatch {
             parent: header.parent.to_string(),
             epoch: header.epoch.0,
             at_ms: header.time.0,
-            transactions: found.block.receipts.iter().map(|r| (r.id.to_string(), r.code)).collect(),
+            transactions: found
+                .block
+                .receipts
+                .iter()
+                .map(|r| (r.id.to_string(), r.code))
+                .collect(),
             path: found.path.iter().map(ToString::to_string).collect(),
             history: checkpoint.history.to_string(),
             checkpoint: checkpoint.sequence.0,
-            signed: (found.checkpoint.certificate.signatures.len(), checkpoint.validators.len()),
+            signed: (
+                found.checkpoint.certificate.signatures.len(),
+                checkpoint.validators.len(),
+            ),
             epochs: epochs.len(),
         })
     }

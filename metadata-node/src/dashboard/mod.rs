@@ -58,20 +58,30 @@ pub struct DashboardConfig {
 impl DashboardConfig {
     /// Returns the configuration of a dashboard without TLS, for browsers on this machine.
     pub fn at(listen: SocketAddr) -> Self {
-        Self { listen, url: None, tls: None, chain: None, store: None }
+        Self {
+            listen,
+            url: None,
+            tls: None,
+            chain: None,
+            store: None,
+        }
     }
 
     /// Resolves relative paths against the directory of the configuration file `file`.
     pub(crate) fn beside(&mut self, file: &Path) {
         self.tls.iter_mut().for_each(|tls| tls.beside(file));
         self.chain.iter_mut().for_each(|chain| chain.resolve(file));
-        self.store.iter_mut().for_each(|store| wmall_runtime::config::beside(file, store));
+        self.store
+            .iter_mut()
+            .for_each(|store| wmall_runtime::config::beside(file, store));
     }
 
     /// Rejects a configuration that would send sign-in links and cookies over the network unencrypted.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.tls.is_none() && !self.listen.ip().is_loopback() {
-            return Err("`[dashboard]` requires `tls` because `listen` is not a loopback address".into());
+            return Err(
+                "`[dashboard]` requires `tls` because `listen` is not a loopback address".into(),
+            );
         }
         Ok(())
     }
@@ -86,7 +96,9 @@ impl DashboardConfig {
 
     fn url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        self.url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.listen))
+        self.url
+            .clone()
+            .unwrap_or_else(|| format!("{scheme}://{}", self.listen))
     }
 }
 
@@ -112,7 +124,15 @@ impl Dashboard {
         let (member, state) = (source.name.to_string(), source.state.clone());
         let cluster = endpoint.cluster();
         let watch = StatusWatch::new(source, endpoint);
-        Ok(Arc::new(Self { config, cluster, member, state, sessions: Sessions::default(), watch, chain }))
+        Ok(Arc::new(Self {
+            config,
+            cluster,
+            member,
+            state,
+            sessions: Sessions::default(),
+            watch,
+            chain,
+        }))
     }
 
     /// Binds the listener and spawns tasks that serve until shutdown. Fails if the address cannot be bound or
@@ -131,7 +151,9 @@ impl Dashboard {
         let app = pages::router(self.clone()).into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async move {
             // No graceful shutdown: open live-update streams would block it.
-            let served = shutdown.or(async { axum::serve(listener, app).await }).await;
+            let served = shutdown
+                .or(async { axum::serve(listener, app).await })
+                .await;
             if let Some(Err(error)) = served {
                 tracing::warn!(name: "the_dashboard_stopped", %error, "the dashboard server failed");
             }

@@ -13,9 +13,9 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
-    FileFacts, Head, LIVE_PATH, Overview, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page, bucket_page,
-    buckets_page, file_page, message_page, network_page, node_page, overview_page_with,
-    overview_sections_with,
+    FileFacts, Head, LIVE_PATH, Overview, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page,
+    bucket_page, buckets_page, file_page, message_page, network_page, node_page,
+    overview_page_with, overview_sections_with,
 };
 use wmall_proto::chunk::ChunkView;
 use wmall_proto::health::{GatewayTraffic, access_health, gateway_health};
@@ -68,7 +68,10 @@ impl<S: Sync> FromRequestParts<S> for Visitor {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
         let caller = parts.extensions.get::<ConnectInfo<Caller>>();
         let shown = caller.and_then(|ConnectInfo(caller)| caller.certificate());
-        Ok(Self { headers: parts.headers.clone(), certificate: shown.and_then(Peer::of_verified) })
+        Ok(Self {
+            headers: parts.headers.clone(),
+            certificate: shown.and_then(Peer::of_verified),
+        })
     }
 }
 
@@ -84,8 +87,14 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
         .route("/files/{id}", get(file))
         .route("/blocks/{height}", get(block))
         .route("/login", get(login))
-        .route(STYLE_PATH, get(|| async { ([(header::CONTENT_TYPE, "text/css")], STYLE) }))
-        .route(SCRIPT_PATH, get(|| async { ([(header::CONTENT_TYPE, "text/javascript")], SCRIPT) }))
+        .route(
+            STYLE_PATH,
+            get(|| async { ([(header::CONTENT_TYPE, "text/css")], STYLE) }),
+        )
+        .route(
+            SCRIPT_PATH,
+            get(|| async { ([(header::CONTENT_TYPE, "text/javascript")], SCRIPT) }),
+        )
         .layer(from_fn(async |request, next: Next| {
             let mut response = next.run(request).await;
             let headers = response.headers_mut();
@@ -103,11 +112,18 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
 }
 
 fn refused(status: StatusCode, title: &str, text: &str, command: &str) -> Refusal {
-    Refusal(Box::new((status, Html(message_page(title, text, command))).into_response()))
+    Refusal(Box::new(
+        (status, Html(message_page(title, text, command))).into_response(),
+    ))
 }
 
 fn missing(what: &str) -> Refusal {
-    refused(StatusCode::NOT_FOUND, "Not found", &format!("There is no {what}."), "")
+    refused(
+        StatusCode::NOT_FOUND,
+        "Not found",
+        &format!("There is no {what}."),
+        "",
+    )
 }
 
 impl Dashboard {
@@ -129,9 +145,14 @@ impl Dashboard {
         if let Some(peer) = visitor.certificate.as_ref().filter(may_read) {
             return Ok(peer.clone());
         }
-        let cookies = visitor.headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
-        let mut pairs =
-            cookies.flat_map(|cookies| cookies.split(';')).filter_map(|pair| pair.trim().split_once('='));
+        let cookies = visitor
+            .headers
+            .get_all(header::COOKIE)
+            .iter()
+            .filter_map(|value| value.to_str().ok());
+        let mut pairs = cookies
+            .flat_map(|cookies| cookies.split(';'))
+            .filter_map(|pair| pair.trim().split_once('='));
         let own = self.cookie();
         let cookie = pairs.find(|(name, _)| *name == own).map(|(_, value)| value);
         cookie.and_then(|cookie| self.sessions.reader(cookie, &topology.revoked)).ok_or_else(|| {
@@ -143,21 +164,38 @@ impl Dashboard {
     /// Authenticates the user and requires the operator role, which is needed to see buckets and files.
     fn operator(&self, visitor: &Visitor) -> Result<Peer, Refusal> {
         let reader = self.reader(visitor)?;
-        let text = "Only operators can see buckets and files. Viewers can see the cluster's status.";
+        let text =
+            "Only operators can see buckets and files. Viewers can see the cluster's status.";
         let denied = || refused(StatusCode::FORBIDDEN, "Access denied", text, "");
-        if reader.role == Role::Admin { Ok(reader) } else { Err(denied()) }
+        if reader.role == Role::Admin {
+            Ok(reader)
+        } else {
+            Err(denied())
+        }
     }
 
     async fn seen(&self) -> Result<Seen, Refusal> {
         let text = "This metadata node has not reached a leader since it started. Check that a majority of the \
              metadata nodes are running.";
-        let none = || refused(StatusCode::SERVICE_UNAVAILABLE, "No leader", text, "wmall status");
+        let none = || {
+            refused(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "No leader",
+                text,
+                "wmall status",
+            )
+        };
         self.watch.fresh().await.ok_or_else(none)
     }
 
     fn head<'a>(&'a self, seen: &'a Seen, user: &'a str) -> Head<'a> {
         let age_ms = seen.at.elapsed().as_millis() as u64;
-        Head { member: &self.member, user, status: &seen.status, age_ms }
+        Head {
+            member: &self.member,
+            user,
+            status: &seen.status,
+            age_ms,
+        }
     }
 
     /// Queries this member's local copy of the metadata. The set of unresponsive disks is taken from
@@ -167,12 +205,20 @@ impl Dashboard {
         let answered = tokio::task::spawn_blocking(move || state.query(&query, &silent)).await;
         match answered {
             Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(QueryError::Answer(error))) => {
-                Err(refused(StatusCode::NOT_FOUND, "Not found", &error.reason, ""))
-            }
+            Ok(Err(QueryError::Answer(error))) => Err(refused(
+                StatusCode::NOT_FOUND,
+                "Not found",
+                &error.reason,
+                "",
+            )),
             Ok(Err(QueryError::Store(_))) | Err(_) => {
                 let text = "This node cannot read its metadata. Try the dashboard of another metadata node.";
-                Err(refused(StatusCode::INTERNAL_SERVER_ERROR, "Failed", text, ""))
+                Err(refused(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    "Failed",
+                    text,
+                    "",
+                ))
             }
         }
     }
@@ -181,7 +227,16 @@ impl Dashboard {
     async fn events(&self, status: &ClusterStatus) -> Vec<wmall_proto::event::Event> {
         let last = self.state.counters().1.events;
         let first = last.saturating_sub(u64::from(EVENTS)) + 1;
-        match self.read(Query::Events { first, limit: EVENTS }, status).await {
+        match self
+            .read(
+                Query::Events {
+                    first,
+                    limit: EVENTS,
+                },
+                status,
+            )
+            .await
+        {
             Ok(QueryReply::Events { mut events, .. }) => {
                 events.reverse();
                 events
@@ -198,7 +253,11 @@ impl Dashboard {
     ) -> String {
         let (samples, events) = (self.watch.samples(), self.events(&seen.status).await);
         let mut jobs = crate::status::jobs_under_way(&self.state, seen.status.now_ms);
-        let moves = seen.upkeep.moves.iter().filter(|stored| !stored.job.state.has_ended());
+        let moves = seen
+            .upkeep
+            .moves
+            .iter()
+            .filter(|stored| !stored.job.state.has_ended());
         jobs.extend(moves.map(|stored| stored.clone().view(seen.status.now_ms)));
         let validators = match &self.chain {
             Some(chain) => Some(chain.validators().await),
@@ -229,59 +288,94 @@ impl Dashboard {
 /// Returns a user's name, with the role unless the name is that of the role.
 fn shown(user: &Peer) -> String {
     let (name, role) = (user.actor().name.to_string(), user.role.to_string());
-    if name == role { name } else { format!("{name} ({role})") }
+    if name == role {
+        name
+    } else {
+        format!("{name} ({role})")
+    }
 }
 
 /// Returns the value of a parameter in a query string.
 fn parameter(query: Option<&str>, name: &str) -> Option<String> {
-    form_urlencoded::parse(query?.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value.into())
+    form_urlencoded::parse(query?.as_bytes())
+        .find(|(key, _)| key == name)
+        .map(|(_, value)| value.into())
 }
 
 fn silent(status: &ClusterStatus) -> BTreeSet<DiskId> {
-    let counts = |node: &wmall_proto::status::NodeStatus, disk: &wmall_proto::status::DiskStatus| {
+    let counts = |node: &wmall_proto::status::NodeStatus,
+                  disk: &wmall_proto::status::DiskStatus| {
         node.state == NodeState::Up && !disk.failed && !disk.quarantined
     };
-    let disks = status.nodes.iter().flat_map(|node| node.disks.iter().map(move |disk| (node, disk)));
-    disks.filter(|(node, disk)| !counts(node, disk)).map(|(_, disk)| disk.id).collect()
+    let disks = status
+        .nodes
+        .iter()
+        .flat_map(|node| node.disks.iter().map(move |disk| (node, disk)));
+    disks
+        .filter(|(node, disk)| !counts(node, disk))
+        .map(|(_, disk)| disk.id)
+        .collect()
 }
 
 async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Response, Refusal> {
-    let key = query.as_deref().and_then(|query| query.strip_prefix("key="));
+    let key = query
+        .as_deref()
+        .and_then(|query| query.strip_prefix("key="));
     let Some(cookie) = key.and_then(|key| dashboard.sessions.enter(key)) else {
         let text = "This link has expired or was already used. To get a new one, run:";
-        return Err(refused(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard"));
+        return Err(refused(
+            StatusCode::UNAUTHORIZED,
+            "Sign in",
+            text,
+            "wmall dashboard",
+        ));
     };
-    let secure = if dashboard.config.url().starts_with("https:") { "; Secure" } else { "" };
+    let secure = if dashboard.config.url().starts_with("https:") {
+        "; Secure"
+    } else {
+        ""
+    };
     let (name, seconds) = (dashboard.cookie(), SESSION.as_secs());
-    let cookie = format!("{name}={cookie}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}");
+    let cookie =
+        format!("{name}={cookie}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}");
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
 async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
     let (reader, seen) = (dashboard.reader(&visitor)?, dashboard.seen().await?);
-    Ok(Html(dashboard.overview(&seen, &shown(&reader), overview_page_with).await))
+    Ok(Html(
+        dashboard
+            .overview(&seen, &shown(&reader), overview_page_with)
+            .await,
+    ))
 }
 
 /// Streams the sections of the overview page as server-sent events, once per status update.
 async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Refusal> {
     dashboard.reader(&visitor)?;
     let seen = dashboard.watch.subscribe();
-    let news =
-        futures_util::stream::unfold((dashboard, visitor, seen), async |(dashboard, visitor, mut seen)| {
+    let news = futures_util::stream::unfold(
+        (dashboard, visitor, seen),
+        async |(dashboard, visitor, mut seen)| {
             loop {
                 seen.changed().await.ok()?;
                 // End the stream if the session has expired or the certificate has been revoked.
                 let reader = shown(&dashboard.reader(&visitor).ok()?);
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
-                    let sections = dashboard.overview(&latest, &reader, overview_sections_with).await;
+                    let sections = dashboard
+                        .overview(&latest, &reader, overview_sections_with)
+                        .await;
                     // The data of a server-sent event cannot contain carriage returns.
                     let event = Event::default().data(sections.replace('\r', " "));
                     return Some((Ok::<_, Infallible>(event), (dashboard, visitor, seen)));
                 }
             }
-        });
-    Ok(Sse::new(news).keep_alive(KeepAlive::default()).into_response())
+        },
+    );
+    Ok(Sse::new(news)
+        .keep_alive(KeepAlive::default())
+        .into_response())
 }
 
 async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visitor) -> Page {
@@ -294,17 +388,32 @@ async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visit
 async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
     let reader = shown(&dashboard.reader(&visitor)?);
     let seen = dashboard.seen().await?;
-    let of_chain = dashboard.chain.as_ref().map(|chain| chain.network()).unwrap_or_default();
+    let of_chain = dashboard
+        .chain
+        .as_ref()
+        .map(|chain| chain.network())
+        .unwrap_or_default();
     let links = [seen.network.between_sites(), of_chain.between_sites()].concat();
     Ok(Html(network_page(dashboard.head(&seen, &reader), &links)))
 }
 
 async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {
-    let (reader, seen) = (shown(&dashboard.operator(&visitor)?), dashboard.seen().await?);
+    let (reader, seen) = (
+        shown(&dashboard.operator(&visitor)?),
+        dashboard.seen().await?,
+    );
     let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
-    let listed = dashboard.read(Query::Buckets { after, limit: PAGE }, &seen.status).await?;
-    let QueryReply::Buckets { buckets, more } = listed else { return Err(missing("list of buckets")) };
-    Ok(Html(buckets_page(dashboard.head(&seen, &reader), &buckets, more)))
+    let listed = dashboard
+        .read(Query::Buckets { after, limit: PAGE }, &seen.status)
+        .await?;
+    let QueryReply::Buckets { buckets, more } = listed else {
+        return Err(missing("list of buckets"));
+    };
+    Ok(Html(buckets_page(
+        dashboard.head(&seen, &reader),
+        &buckets,
+        more,
+    )))
 }
 
 async fn bucket(
@@ -313,11 +422,21 @@ async fn bucket(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let (reader, seen) = (shown(&dashboard.operator(&visitor)?), dashboard.seen().await?);
-    let bucket = name.parse::<BucketName>().map_err(|_| missing("bucket with this name"))?;
+    let (reader, seen) = (
+        shown(&dashboard.operator(&visitor)?),
+        dashboard.seen().await?,
+    );
+    let bucket = name
+        .parse::<BucketName>()
+        .map_err(|_| missing("bucket with this name"))?;
     let after = parameter(query.as_deref(), "after").and_then(|name| ObjectName::new(name).ok());
     let prefix = parameter(query.as_deref(), "prefix").unwrap_or_default();
-    let objects = Query::Objects { bucket: bucket.clone(), prefix: prefix.clone(), after, limit: PAGE };
+    let objects = Query::Objects {
+        bucket: bucket.clone(),
+        prefix: prefix.clone(),
+        after,
+        limit: PAGE,
+    };
     let QueryReply::Objects { entries, more } = dashboard.read(objects, &seen.status).await? else {
         return Err(missing("list of objects"));
     };
@@ -336,13 +455,28 @@ async fn download(
     visitor: Visitor,
 ) -> Result<Response, Refusal> {
     dashboard.operator(&visitor)?;
-    let store =
-        dashboard.config.store.as_ref().ok_or_else(|| missing("`store` configured for this dashboard"))?;
+    let store = dashboard
+        .config
+        .store
+        .as_ref()
+        .ok_or_else(|| missing("`store` configured for this dashboard"))?;
     let name = parameter(query.as_deref(), "name").and_then(|name| ObjectName::new(name).ok());
-    let (bucket, name) = bucket.parse().ok().zip(name).ok_or_else(|| missing("object with this name"))?;
-    let failed =
-        |why: String| refused(StatusCode::BAD_GATEWAY, "Cannot download", &why, "wmall get BUCKET/NAME");
-    super::download::respond(store, bucket, name).await.map_err(failed)
+    let (bucket, name) = bucket
+        .parse()
+        .ok()
+        .zip(name)
+        .ok_or_else(|| missing("object with this name"))?;
+    let failed = |why: String| {
+        refused(
+            StatusCode::BAD_GATEWAY,
+            "Cannot download",
+            &why,
+            "wmall get BUCKET/NAME",
+        )
+    };
+    super::download::respond(store, bucket, name)
+        .await
+        .map_err(failed)
 }
 
 async fn file(
@@ -351,11 +485,19 @@ async fn file(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let (reader, seen) = (shown(&dashboard.operator(&visitor)?), dashboard.seen().await?);
-    let id = id.parse::<FileId>().map_err(|_| missing("file with this CID"))?;
+    let (reader, seen) = (
+        shown(&dashboard.operator(&visitor)?),
+        dashboard.seen().await?,
+    );
+    let id = id
+        .parse::<FileId>()
+        .map_err(|_| missing("file with this CID"))?;
     let first = parameter(query.as_deref(), "first");
     let first = first.and_then(|first| first.parse().ok()).unwrap_or(0);
-    let QueryReply::File(mut file) = dashboard.read(Query::File { id, first }, &seen.status).await? else {
+    let QueryReply::File(mut file) = dashboard
+        .read(Query::File { id, first }, &seen.status)
+        .await?
+    else {
         return Err(missing("file with this CID"));
     };
     file.chunks.truncate(CHUNKS);
@@ -365,14 +507,27 @@ async fn file(
             Ok(QueryReply::Chunk(views)) => views,
             _ => Vec::new(),
         };
-        chunks.push(views.into_iter().find(|view| file.record.pools.contains(&view.pool)));
+        chunks.push(
+            views
+                .into_iter()
+                .find(|view| file.record.pools.contains(&view.pool)),
+        );
     }
-    Ok(Html(file_page(dashboard.head(&seen, &reader), &FileFacts { file: &file, chunks: &chunks })))
+    Ok(Html(file_page(
+        dashboard.head(&seen, &reader),
+        &FileFacts {
+            file: &file,
+            chunks: &chunks,
+        },
+    )))
 }
 
 async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
     let (reader, seen) = (shown(&dashboard.reader(&visitor)?), dashboard.seen().await?);
-    let chain = dashboard.chain.as_ref().ok_or_else(|| missing("chain configured for this dashboard"))?;
+    let chain = dashboard
+        .chain
+        .as_ref()
+        .ok_or_else(|| missing("chain configured for this dashboard"))?;
     let block = chain.block(height).await.map_err(|error| match error {
         ChainError::NotFound(_) => missing("final block at this height"),
         error => refused(

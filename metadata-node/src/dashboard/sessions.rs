@@ -45,7 +45,9 @@ fn evict_oldest_if_full(
 ) {
     let those = || all.iter().filter(|(_, (peer, _))| counts(peer));
     if those().count() >= most {
-        let oldest = those().min_by_key(|(_, (_, until))| *until).map(|(key, _)| key.clone());
+        let oldest = those()
+            .min_by_key(|(_, (_, until))| *until)
+            .map(|(key, _)| key.clone());
         oldest.and_then(|oldest| all.remove(&oldest));
     }
 }
@@ -62,10 +64,14 @@ impl Sessions {
     /// Creates a sign-in link and returns its key, or `None` if too many links are unused.
     pub(super) fn invite(&self, who: Peer) -> Option<String> {
         let mut known = self.lock();
-        evict_oldest_if_full(&mut known.links, MAX_PER_USER, |peer| peer.actor() == who.actor());
+        evict_oldest_if_full(&mut known.links, MAX_PER_USER, |peer| {
+            peer.actor() == who.actor()
+        });
         let key = secret();
         (known.links.len() < MAX_LINKS).then(|| {
-            known.links.insert(key.clone(), (who, Instant::now() + LINK));
+            known
+                .links
+                .insert(key.clone(), (who, Instant::now() + LINK));
             key
         })
     }
@@ -75,10 +81,14 @@ impl Sessions {
     pub(super) fn enter(&self, key: &str) -> Option<String> {
         let mut known = self.lock();
         let (who, _) = known.links.remove(key)?;
-        evict_oldest_if_full(&mut known.sessions, MAX_PER_USER, |peer| peer.actor() == who.actor());
+        evict_oldest_if_full(&mut known.sessions, MAX_PER_USER, |peer| {
+            peer.actor() == who.actor()
+        });
         evict_oldest_if_full(&mut known.sessions, MAX_SESSIONS, |_| true);
         let cookie = secret();
-        known.sessions.insert(cookie.clone(), (who, Instant::now() + SESSION));
+        known
+            .sessions
+            .insert(cookie.clone(), (who, Instant::now() + SESSION));
         Some(cookie)
     }
 
@@ -116,16 +126,38 @@ mod tests {
         assert_eq!((sessions.enter(&key), sessions.enter("")), (None, None));
         assert_eq!(sessions.reader(&cookie, &[]), Some(eve.clone()));
         assert_eq!(sessions.reader(&key, &[]), None);
-        let refused = |before| [Revocation { actor: eve.actor(), before, at_ms: 1 }];
-        assert_eq!(sessions.reader(&cookie, &refused(5)), Some(eve.clone()), "an earlier certificate was");
+        let refused = |before| {
+            [Revocation {
+                actor: eve.actor(),
+                before,
+                at_ms: 1,
+            }]
+        };
+        assert_eq!(
+            sessions.reader(&cookie, &refused(5)),
+            Some(eve.clone()),
+            "an earlier certificate was"
+        );
         assert_eq!(sessions.reader(&cookie, &refused(6)), None);
         let cookie = sessions.enter(&sessions.invite(late).unwrap()).unwrap();
-        assert_eq!(sessions.reader(&cookie, &[]), None, "its certificate has ended");
+        assert_eq!(
+            sessions.reader(&cookie, &[]),
+            None,
+            "its certificate has ended"
+        );
         // A user who requests many links does not evict other users' links.
-        let other = Peer { node: "ops".parse().unwrap(), ..eve.clone() };
+        let other = Peer {
+            node: "ops".parse().unwrap(),
+            ..eve.clone()
+        };
         let theirs = sessions.invite(other).unwrap();
-        let all: Vec<String> = (0..=MAX_PER_USER).map(|_| sessions.invite(eve.clone()).unwrap()).collect();
-        assert_eq!((sessions.enter(&all[0]), sessions.enter(&theirs).is_some()), (None, true));
+        let all: Vec<String> = (0..=MAX_PER_USER)
+            .map(|_| sessions.invite(eve.clone()).unwrap())
+            .collect();
+        assert_eq!(
+            (sessions.enter(&all[0]), sessions.enter(&theirs).is_some()),
+            (None, true)
+        );
         assert!(sessions.enter(&all[1]).is_some());
     }
 }

@@ -81,15 +81,26 @@ impl StatusWatch {
         traffic.retain(|old| {
             (status.now_ms.saturating_sub(TRAFFIC_SPAN_MS)..=status.now_ms).contains(&old.at_ms())
         });
-        if traffic.back().is_none_or(|last| last.at_ms() + READING_MS <= status.now_ms) {
-            let requests = self.requests.each_ref().map(|counter| counter.load(Ordering::Relaxed));
+        if traffic
+            .back()
+            .is_none_or(|last| last.at_ms() + READING_MS <= status.now_ms)
+        {
+            let requests = self
+                .requests
+                .each_ref()
+                .map(|counter| counter.load(Ordering::Relaxed));
             traffic.push_back(Traffic::of(status, requests.into()));
         }
     }
 
     /// Returns the readings of the last hour.
     pub(super) fn traffic(&self) -> Vec<Traffic> {
-        self.traffic.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect()
+        self.traffic
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .copied()
+            .collect()
     }
 
     /// Polls the status until the future is dropped.
@@ -107,7 +118,8 @@ impl StatusWatch {
                 let surplus = samples.len().saturating_sub(SAMPLES);
                 samples.drain(..surplus);
             }
-            self.latest.send_modify(|latest| *latest = seen.or(latest.take()));
+            self.latest
+                .send_modify(|latest| *latest = seen.or(latest.take()));
             // Poll quickly while there are subscribers. A new page request wakes the task through `asked`.
             if self.latest.receiver_count() > 0 {
                 tokio::time::sleep(LIVE).await;
@@ -119,15 +131,21 @@ impl StatusWatch {
 
     async fn poll(&self) -> Option<Seen> {
         let status = Arc::new(self.ask().await?);
-        let gateways =
-            if status.feature_level >= GATEWAYS { self.ask_for_gateways().await? } else { Vec::new() };
+        let gateways = if status.feature_level >= GATEWAYS {
+            self.ask_for_gateways().await?
+        } else {
+            Vec::new()
+        };
         let network = if status.feature_level >= WIDE_AREA {
             self.ask_for_network().await?
         } else {
             NetworkStatus::default()
         };
-        let upkeep =
-            if status.feature_level >= LIFECYCLE { self.ask_for_upkeep().await? } else { Upkeep::default() };
+        let upkeep = if status.feature_level >= LIFECYCLE {
+            self.ask_for_upkeep().await?
+        } else {
+            Upkeep::default()
+        };
         let traffic = if status.feature_level >= VERSIONS && !gateways.is_empty() {
             self.ask_for_traffic().await?
         } else {
@@ -147,7 +165,9 @@ impl StatusWatch {
     async fn ask_leader(&self, request: MetadataRequest) -> Option<Response> {
         let topology = self.source.state.topology();
         topology.members.first()?;
-        let members = self.members.get_or_init(|| Members::new(self.endpoint.clone(), &topology.members));
+        let members = self
+            .members
+            .get_or_init(|| Members::new(self.endpoint.clone(), &topology.members));
         members.learn(&topology.members);
         Some(members.open(&request.into(), LIMIT).await.ok()?.response)
     }
@@ -166,7 +186,10 @@ impl StatusWatch {
         let upkeep = match is_leader(&self.source.raft) {
             true => self.source.upkeep().ok()?,
             false => match self
-                .ask_leader(MetadataRequest::Read { linearizable: false, query: Query::Upkeep })
+                .ask_leader(MetadataRequest::Read {
+                    linearizable: false,
+                    query: Query::Upkeep,
+                })
                 .await?
             {
                 Response::Read(QueryReply::Upkeep(upkeep)) => upkeep,
@@ -180,7 +203,13 @@ impl StatusWatch {
         if is_leader(&self.source.raft) {
             return self.source.traffic().ok();
         }
-        match self.ask_leader(MetadataRequest::Read { linearizable: false, query: Query::Traffic }).await? {
+        match self
+            .ask_leader(MetadataRequest::Read {
+                linearizable: false,
+                query: Query::Traffic,
+            })
+            .await?
+        {
             Response::Read(QueryReply::Traffic(gateways)) => Some(gateways),
             _ => None,
         }
@@ -203,7 +232,10 @@ impl StatusWatch {
                 return None;
             }
             let source = self.source.clone();
-            return tokio::task::spawn_blocking(move || source.compute(Instant::now())).await.ok()?.ok();
+            return tokio::task::spawn_blocking(move || source.compute(Instant::now()))
+                .await
+                .ok()?
+                .ok();
         }
         match self.ask_leader(MetadataRequest::Status).await? {
             Response::Status(status) => Some(*status),
@@ -215,7 +247,8 @@ impl StatusWatch {
     /// if no status has ever been received.
     pub(super) async fn fresh(&self) -> Option<Seen> {
         let mut latest = self.latest.subscribe();
-        let is_fresh = |seen: &Option<Seen>| seen.as_ref().is_some_and(|seen| seen.at.elapsed() < LIVE);
+        let is_fresh =
+            |seen: &Option<Seen>| seen.as_ref().is_some_and(|seen| seen.at.elapsed() < LIVE);
         if !is_fresh(&latest.borrow_and_update()) {
             self.asked.notify_one();
             let _ = tokio::time::timeout(LIMIT, latest.changed()).await;
@@ -231,6 +264,11 @@ impl StatusWatch {
 
     /// Returns the samples of the last 24 hours.
     pub(super) fn samples(&self) -> Vec<Sample> {
-        self.samples.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect()
+        self.samples
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .copied()
+            .collect()
     }
 }

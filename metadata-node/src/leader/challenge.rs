@@ -61,7 +61,13 @@ enum Outcome {
 }
 
 impl Outcome {
-    const ALL: [Self; 5] = [Self::Proven, Self::Failed, Self::Withheld, Self::Evaded, Self::Unclear];
+    const ALL: [Self; 5] = [
+        Self::Proven,
+        Self::Failed,
+        Self::Withheld,
+        Self::Evaded,
+        Self::Unclear,
+    ];
 
     /// Returns the outcome's metric label.
     fn as_str(self) -> &'static str {
@@ -78,7 +84,12 @@ impl Outcome {
 /// Registers the counter of challenges by outcome.
 pub(crate) fn outcomes(metrics: &Metrics) -> Result<IntCounterVec, MetricsError> {
     let help = "Disk challenges that this member issued as leader, by outcome.";
-    metrics.counters("wmall_challenges_total", help, "outcome", &Outcome::ALL.map(Outcome::as_str))
+    metrics.counters(
+        "wmall_challenges_total",
+        help,
+        "outcome",
+        &Outcome::ALL.map(Outcome::as_str),
+    )
 }
 
 /// The task that challenges disks while this member is the leader.
@@ -171,23 +182,33 @@ impl Challenger {
                 outcomes.push(done);
             }
             // If most disks do not respond, the likely cause is the leader's network, so do not blame them.
-            let withheld = outcomes.iter().filter(|(_, outcome)| *outcome == Outcome::Withheld).count();
+            let withheld = outcomes
+                .iter()
+                .filter(|(_, outcome)| *outcome == Outcome::Withheld)
+                .count();
             let cut_off = withheld > 1 && withheld * 2 > outcomes.len();
             for (disk, outcome) in outcomes {
                 if cut_off && outcome == Outcome::Withheld {
                     continue;
                 }
                 if !matches!(outcome, Outcome::Unclear | Outcome::Evaded) {
-                    this.liveness.count_challenge(disk.id, outcome == Outcome::Proven);
+                    this.liveness
+                        .count_challenge(disk.id, outcome == Outcome::Proven);
                 }
-                let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else { continue };
+                let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else {
+                    continue;
+                };
                 tracing::error!(
                     name: "a_disk_goes_into_quarantine",
                     disk = %disk.id, node = %disk.node, why,
                     "quarantining a disk"
                 );
                 let (id, incarnation) = (disk.id, disk.incarnation);
-                let command = Command::Quarantine { disk: id, incarnation, why };
+                let command = Command::Quarantine {
+                    disk: id,
+                    incarnation,
+                    why,
+                };
                 if let Err(error) = this.proposer.propose(None, command).await {
                     tracing::warn!(
                         name: "the_quarantine_was_not_agreed_on_it_is_tried_again",
@@ -206,7 +227,12 @@ impl Challenger {
     /// Returns the disks to challenge: those that are responsive and not quarantined.
     fn disks_to_challenge(&self, topology: &Topology) -> Vec<DiskInfo> {
         let silent = self.liveness.silent(topology, Instant::now());
-        topology.disks.values().filter(|d| !silent.contains(&d.id)).cloned().collect()
+        topology
+            .disks
+            .values()
+            .filter(|d| !silent.contains(&d.id))
+            .cloned()
+            .collect()
     }
 
     async fn challenge(&self, topology: &Topology, disk: &DiskInfo) -> Outcome {
@@ -223,13 +249,16 @@ impl Challenger {
             }
             _ => return Outcome::Unclear,
         };
-        let Some(node) = topology.nodes.get(&disk.node) else { return Outcome::Unclear };
+        let Some(node) = topology.nodes.get(&disk.node) else {
+            return Outcome::Unclear;
+        };
         let challenge = Challenge {
             disk: disk.id,
             pool: expected.pool,
             chunk: expected.chunk,
             slot: expected.slot,
-            leaf: u32::from_le_bytes(wmall_runtime::random::bytes()) % leaves(expected.piece_length),
+            leaf: u32::from_le_bytes(wmall_runtime::random::bytes())
+                % leaves(expected.piece_length),
             nonce: wmall_runtime::random::bytes(),
         };
         let target = Target::data(&node.name, &node.address);
@@ -244,12 +273,20 @@ impl Challenger {
                 false => self.ask(&target, disk, &challenge, &expected).await,
             };
         }
-        if matches!(outcome, Outcome::Proven | Outcome::Unclear | Outcome::Evaded) {
+        if matches!(
+            outcome,
+            Outcome::Proven | Outcome::Unclear | Outcome::Evaded
+        ) {
             return outcome;
         }
         // The piece may have been deleted or moved, or the node may have died, since the challenge was sent.
         let silent = self.liveness.silent(&self.state.topology(), Instant::now());
-        if silent.contains(&disk.id) || !self.state.still_expects(disk.id, &expected).unwrap_or(false) {
+        if silent.contains(&disk.id)
+            || !self
+                .state
+                .still_expects(disk.id, &expected)
+                .unwrap_or(false)
+        {
             return Outcome::Unclear;
         }
         tracing::warn!(
@@ -259,7 +296,10 @@ impl Challenger {
         );
         let vouched = self.has_vouched(disk, &expected);
         if outcome == Outcome::Failed {
-            let bad = Command::ReportBad { disk: disk.id, chunks: vec![(expected.pool, expected.chunk)] };
+            let bad = Command::ReportBad {
+                disk: disk.id,
+                chunks: vec![(expected.pool, expected.chunk)],
+            };
             if let Err(error) = self.proposer.propose(None, bad).await {
                 tracing::warn!(
                     name: "a_piece_that_was_not_proven_was_not_noted",
@@ -273,7 +313,8 @@ impl Challenger {
 
     fn has_vouched(&self, disk: &DiskInfo, expected: &Expected) -> bool {
         let epoch = self.state.counters().1.feed_epoch;
-        self.liveness.has_followed(&disk.node, (epoch, expected.committed_at), Instant::now())
+        self.liveness
+            .has_followed(&disk.node, (epoch, expected.committed_at), Instant::now())
     }
 
     async fn ask(
@@ -301,19 +342,37 @@ impl Challenger {
         let said = &answer.attested.attestation;
         let names_it = (said.disk, said.incarnation) == (disk.id, disk.incarnation)
             && said.nonce == challenge.nonce
-            && (said.pool, said.chunk, said.slot) == (challenge.pool, challenge.chunk, challenge.slot)
+            && (said.pool, said.chunk, said.slot)
+                == (challenge.pool, challenge.chunk, challenge.slot)
             && answer.piece_length == expected.piece_length;
-        let signed = || answer.attested.verify(&self.cluster, &disk.public_key).is_ok();
-        let proven = || verify_slice(&expected.digest, expected.piece_length, challenge.leaf, &answer.proof);
-        if names_it && signed() && proven() { Outcome::Proven } else { Outcome::Failed }
+        let signed = || {
+            answer
+                .attested
+                .verify(&self.cluster, &disk.public_key)
+                .is_ok()
+        };
+        let proven = || {
+            verify_slice(
+                &expected.digest,
+                expected.piece_length,
+                challenge.leaf,
+                &answer.proof,
+            )
+        };
+        if names_it && signed() && proven() {
+            Outcome::Proven
+        } else {
+            Outcome::Failed
+        }
     }
 }
 
 fn outcome_of_error(error: &RpcError) -> Outcome {
     match error.code {
-        ErrorCode::NotFound | ErrorCode::Corrupt | ErrorCode::HashMismatch | ErrorCode::DiskFailed => {
-            Outcome::Failed
-        }
+        ErrorCode::NotFound
+        | ErrorCode::Corrupt
+        | ErrorCode::HashMismatch
+        | ErrorCode::DiskFailed => Outcome::Failed,
         ErrorCode::Timeout | ErrorCode::Unreachable => Outcome::Withheld,
         _ => Outcome::Evaded,
     }

@@ -35,10 +35,16 @@ fn median(mut readings: Vec<u64>) -> Option<u64> {
 /// Returns the cluster time that follows `before` once `elapsed_ms` have passed on the leader's monotonic
 /// clock. Without a median, the clock does not advance.
 fn advance(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
-    let Some(median) = median else { return before.now_ms };
+    let Some(median) = median else {
+        return before.now_ms;
+    };
     let latest = match before.may_jump {
         true => median,
-        false => median.min(before.now_ms.saturating_add(elapsed_ms.saturating_mul(CATCH_UP_RATE))),
+        false => median.min(
+            before
+                .now_ms
+                .saturating_add(elapsed_ms.saturating_mul(CATCH_UP_RATE)),
+        ),
     };
     before.now_ms.max(latest)
 }
@@ -62,7 +68,8 @@ struct Heard {
 impl Heard {
     /// Extrapolates the node's clock to `now`.
     fn now_ms(&self, now: Instant) -> u64 {
-        self.now_ms.saturating_add(now.saturating_duration_since(self.at).as_millis() as u64)
+        self.now_ms
+            .saturating_add(now.saturating_duration_since(self.at).as_millis() as u64)
     }
 }
 
@@ -100,7 +107,12 @@ impl ClusterClock {
     /// Creates a clock that follows the replicated state. It cannot act as the leader's clock until
     /// `attach_raft` is called.
     pub(crate) fn new(name: NodeName, state: Arc<State>) -> Arc<Self> {
-        Arc::new(Self { name, state, raft: OnceLock::new(), memory: Mutex::default() })
+        Arc::new(Self {
+            name,
+            state,
+            raft: OnceLock::new(),
+            memory: Mutex::default(),
+        })
     }
 
     /// Attaches the Raft handle, after which the clock can tell when this member is the leader.
@@ -114,7 +126,13 @@ impl ClusterClock {
 
     /// Records the wall-clock time that another node reported.
     pub(crate) fn hear(&self, name: &str, now_ms: u64) {
-        self.lock().heard.insert(name.to_string(), Heard { now_ms, at: Instant::now() });
+        self.lock().heard.insert(
+            name.to_string(),
+            Heard {
+                now_ms,
+                at: Instant::now(),
+            },
+        );
     }
 
     /// Returns the timestamp for a new Raft entry. Only the leader advances the clock.
@@ -134,7 +152,9 @@ impl ClusterClock {
     /// Returns whether this member's clock is so skewed that it should not lead, because it could reject
     /// valid certificates.
     pub(crate) fn is_too_skewed_to_lead(&self) -> bool {
-        let readings = self.readings(&self.lock(), Instant::now()).unwrap_or_default();
+        let readings = self
+            .readings(&self.lock(), Instant::now())
+            .unwrap_or_default();
         // With only two clocks, there is no way to tell which one is wrong.
         if readings.len() < 3 {
             return false;
@@ -164,26 +184,46 @@ impl ClusterClock {
         let seen_at = memory.seen.map_or(now, |(_, at)| at);
         if !self.raft.get().is_some_and(is_leader) {
             (memory.last, memory.leading_since) = (None, None);
-            let moved_ms = Heard { now_ms: stored.now_ms, at: seen_at }.now_ms(now);
+            let moved_ms = Heard {
+                now_ms: stored.now_ms,
+                at: seen_at,
+            }
+            .now_ms(now);
             return followed(stored.now_ms, moved_ms, wmall_runtime::clock::now_ms());
         }
         memory.leading_since.get_or_insert(now);
-        let (last, at) =
-            memory.last.filter(|(last, _)| last.now_ms >= stored.now_ms).unwrap_or((stored, seen_at));
+        let (last, at) = memory
+            .last
+            .filter(|(last, _)| last.now_ms >= stored.now_ms)
+            .unwrap_or((stored, seen_at));
         // The clock may jump only once, so wait until enough nodes have reported their time.
         let enough = !last.may_jump || self.has_heard_enough(&memory, now);
-        let readings = if enough { self.readings(&memory, now) } else { None };
+        let readings = if enough {
+            self.readings(&memory, now)
+        } else {
+            None
+        };
         let elapsed_ms = now.saturating_duration_since(at).as_millis() as u64;
         let now_ms = advance(
             last,
             elapsed_ms,
-            readings.map(|r| r.into_iter().map(|(_, ms)| ms).collect()).and_then(median),
+            readings
+                .map(|r| r.into_iter().map(|(_, ms)| ms).collect())
+                .and_then(median),
         );
-        memory.heard.retain(|_, heard| now.saturating_duration_since(heard.at) < REPORT_TTL);
+        memory
+            .heard
+            .retain(|_, heard| now.saturating_duration_since(heard.at) < REPORT_TTL);
         // Keep the old reading until the clock advances, so that frequent calls do not lose fractions of a
         // millisecond.
         if now_ms > last.now_ms || last.may_jump {
-            memory.last = Some((Clock { now_ms, may_jump: last.may_jump && now_ms == last.now_ms }, now));
+            memory.last = Some((
+                Clock {
+                    now_ms,
+                    may_jump: last.may_jump && now_ms == last.now_ms,
+                },
+                now,
+            ));
         }
         now_ms
     }
@@ -192,9 +232,14 @@ impl ClusterClock {
     /// leader long enough for them to do so.
     fn has_heard_enough(&self, memory: &Memory, now: Instant) -> bool {
         let topology = self.state.topology();
-        let heard = topology.nodes.keys().filter(|node| memory.heard.contains_key(node.as_str())).count();
-        let waited =
-            memory.leading_since.is_some_and(|since| now.saturating_duration_since(since) >= REPORT_TTL);
+        let heard = topology
+            .nodes
+            .keys()
+            .filter(|node| memory.heard.contains_key(node.as_str()))
+            .count();
+        let waited = memory
+            .leading_since
+            .is_some_and(|since| now.saturating_duration_since(since) >= REPORT_TTL);
         waited || heard * 2 >= topology.nodes.len()
     }
 
@@ -202,17 +247,25 @@ impl ClusterClock {
     /// unless they include a majority of the voters.
     fn readings(&self, memory: &Memory, now: Instant) -> Option<Vec<(String, u64)>> {
         let own = (self.name.to_string(), wmall_runtime::clock::now_ms());
-        let fresh =
-            memory.heard.iter().filter(|(_, heard)| now.saturating_duration_since(heard.at) < REPORT_TTL);
+        let fresh = memory
+            .heard
+            .iter()
+            .filter(|(_, heard)| now.saturating_duration_since(heard.at) < REPORT_TTL);
         let others = fresh.map(|(name, heard)| (name.clone(), heard.now_ms(now)));
         let readings: Vec<(String, u64)> = others.chain([own]).collect();
         let metrics = self.raft.get()?.metrics();
         let members: Vec<String> = {
             let metrics = metrics.borrow();
             let membership = metrics.membership_config.membership();
-            membership.voter_ids().filter_map(|id| Some(membership.get_node(&id)?.name.clone())).collect()
+            membership
+                .voter_ids()
+                .filter_map(|id| Some(membership.get_node(&id)?.name.clone()))
+                .collect()
         };
-        let heard = members.iter().filter(|name| readings.iter().any(|(of, _)| of == *name)).count();
+        let heard = members
+            .iter()
+            .filter(|name| readings.iter().any(|(of, _)| of == *name))
+            .count();
         (heard * 2 > members.len()).then_some(readings)
     }
 
@@ -221,15 +274,28 @@ impl ClusterClock {
         let (now_ms, now) = (self.now_ms(), Instant::now());
         let readings = self.readings(&self.lock(), now).unwrap_or_default();
         let middle = median(readings.iter().map(|(_, ms)| *ms).collect());
-        let Some(middle) = middle else { return Clocks { now_ms, ..Clocks::default() } };
+        let Some(middle) = middle else {
+            return Clocks {
+                now_ms,
+                ..Clocks::default()
+            };
+        };
         let of = |(name, ms): (String, u64)| {
             let off_ms = ms.cast_signed().saturating_sub(middle.cast_signed());
-            Some(ClockStatus { name: NodeName::new(name).ok()?, off_ms })
+            Some(ClockStatus {
+                name: NodeName::new(name).ok()?,
+                off_ms,
+            })
         };
         let mut all: Vec<ClockStatus> = readings.into_iter().filter_map(of).collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         let (behind_ms, ahead_ms) = (middle.saturating_sub(now_ms), now_ms.saturating_sub(middle));
-        Clocks { now_ms, behind_ms, ahead_ms, all }
+        Clocks {
+            now_ms,
+            behind_ms,
+            ahead_ms,
+            all,
+        }
     }
 }
 
@@ -238,7 +304,10 @@ mod tests {
     use super::*;
 
     fn clock(now_ms: u64) -> Clock {
-        Clock { now_ms, may_jump: false }
+        Clock {
+            now_ms,
+            may_jump: false,
+        }
     }
 
     #[test]
@@ -253,16 +322,40 @@ mod tests {
     #[test]
     fn the_clock_rises_with_the_median_and_never_above_it() {
         assert_eq!(advance(clock(1000), 50, Some(1050)), 1050);
-        assert_eq!(advance(clock(1000), 50, Some(1020)), 1020, "a monotonic clock that is fast");
-        assert_eq!(advance(clock(1000), 50, Some(900)), 1000, "it never goes back");
-        assert_eq!(advance(clock(1000), 50, None), 1000, "nor on by one clock alone");
+        assert_eq!(
+            advance(clock(1000), 50, Some(1020)),
+            1020,
+            "a monotonic clock that is fast"
+        );
+        assert_eq!(
+            advance(clock(1000), 50, Some(900)),
+            1000,
+            "it never goes back"
+        );
+        assert_eq!(
+            advance(clock(1000), 50, None),
+            1000,
+            "nor on by one clock alone"
+        );
     }
 
     #[test]
     fn a_follower_of_a_clock_that_stands_still_goes_no_further_than_its_own() {
-        assert_eq!(followed(1000, 1500, 1600), 1500, "it moves on between entries");
-        assert_eq!(followed(1000, 90_000, 1600), 1600, "a cluster's clock that has stood still for long");
-        assert_eq!(followed(1000, 1500, 900), 1000, "its own clock is behind: never before the last entry");
+        assert_eq!(
+            followed(1000, 1500, 1600),
+            1500,
+            "it moves on between entries"
+        );
+        assert_eq!(
+            followed(1000, 90_000, 1600),
+            1600,
+            "a cluster's clock that has stood still for long"
+        );
+        assert_eq!(
+            followed(1000, 1500, 900),
+            1000,
+            "its own clock is behind: never before the last entry"
+        );
         assert_eq!(followed(1000, 1000, 9000), 1000);
     }
 
@@ -285,7 +378,10 @@ mod tests {
         let new = Clock::default();
         assert_eq!(advance(new, 0, Some(1_700_000_000_000)), 1_700_000_000_000);
         assert_eq!(advance(new, 0, None), 0);
-        let restored = Clock { now_ms: 5000, may_jump: true };
+        let restored = Clock {
+            now_ms: 5000,
+            may_jump: true,
+        };
         assert_eq!(advance(restored, 0, Some(900)), 5000);
         assert_eq!(advance(restored, 0, Some(9_000_000)), 9_000_000);
     }

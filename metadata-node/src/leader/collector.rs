@@ -66,7 +66,11 @@ impl Collector {
         let _frame = Frame::enter("garbage collection");
         loop {
             let task = || wmall_traces::task("garbage collection", None, None);
-            let more = if self.leads() { self.round().instrument(task()).await } else { Ok(false) };
+            let more = if self.leads() {
+                self.round().instrument(task()).await
+            } else {
+                Ok(false)
+            };
             match more {
                 Ok(true) => {}
                 Ok(false) => tokio::time::sleep(ROUND).await,
@@ -97,8 +101,13 @@ impl Collector {
         if counters.feed_epoch == NO_EPOCH {
             // Use the later of the two clocks, so that a lagging one cannot reuse versions of an earlier
             // incarnation.
-            let (epoch, rows_from) = (new_epoch(), rows_from(now.max(wmall_runtime::clock::now_ms())));
-            self.proposer.propose(None, Command::BeginEpoch { epoch, rows_from }).await?;
+            let (epoch, rows_from) = (
+                new_epoch(),
+                rows_from(now.max(wmall_runtime::clock::now_ms())),
+            );
+            self.proposer
+                .propose(None, Command::BeginEpoch { epoch, rows_from })
+                .await?;
         }
         if counters.feature_level == 0 {
             let raise = |level| Command::Operate(Operate::RaiseFeatureLevel(level));
@@ -106,7 +115,9 @@ impl Collector {
                 // A node of an earlier release has already registered, so fall back to the oldest supported
                 // level.
                 Err(error) if error.code == ErrorCode::Unsafe => {
-                    self.proposer.propose(None, raise(Release::own().oldest_level)).await?;
+                    self.proposer
+                        .propose(None, raise(Release::own().oldest_level))
+                        .await?;
                 }
                 raised => drop(raised?),
             }
@@ -117,39 +128,65 @@ impl Collector {
         let mut more = self.state.is_indexing().map_err(RpcError::internal)?;
         if more {
             self.proposer
-                .propose(None, Command::PrepareGrants(Secret(wmall_runtime::random::bytes())))
+                .propose(
+                    None,
+                    Command::PrepareGrants(Secret(wmall_runtime::random::bytes())),
+                )
                 .await?;
         }
         let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
         if !due.is_empty() {
             // A bucket is removed in steps and stays due until the last one.
             more |= due.len() == PAGE
-                || due.iter().any(|(_, what)| matches!(what, Due::Bucket(_) | Due::Multipart(_)));
+                || due
+                    .iter()
+                    .any(|(_, what)| matches!(what, Due::Bucket(_) | Due::Multipart(_)));
             self.proposer.propose(None, Command::Expire(due)).await?;
         }
-        let lists = self.state.waiting_lists(MAX_RELEASED_CHUNKS).map_err(RpcError::internal)?;
+        let lists = self
+            .state
+            .waiting_lists(MAX_RELEASED_CHUNKS)
+            .map_err(RpcError::internal)?;
         if !lists.is_empty() {
             more = true;
-            self.proposer.propose(None, Command::ReleaseLists(lists)).await?;
+            self.proposer
+                .propose(None, Command::ReleaseLists(lists))
+                .await?;
         }
         if counters.deletion_held {
             return Ok(more);
         }
         let up_to = now.saturating_sub(self.graces.condemned_ms);
-        let chunks = self.state.condemned(up_to, CHUNKS).map_err(RpcError::internal)?;
+        let chunks = self
+            .state
+            .condemned(up_to, CHUNKS)
+            .map_err(RpcError::internal)?;
         if !chunks.is_empty() {
             more |= chunks.len() == CHUNKS;
-            self.proposer.propose(None, Command::DeleteChunks(chunks)).await?;
+            self.proposer
+                .propose(None, Command::DeleteChunks(chunks))
+                .await?;
         }
         // Advance the fence in steps of 1/24 of the grace period, to avoid a Raft entry in every round.
         let before_ms = now.saturating_sub(self.graces.upload_ms);
-        if before_ms > counters.fenced_before_ms.saturating_add(self.graces.upload_ms / 24) {
-            self.proposer.propose(None, Command::FenceUploads { before_ms }).await?;
+        if before_ms
+            > counters
+                .fenced_before_ms
+                .saturating_add(self.graces.upload_ms / 24)
+        {
+            self.proposer
+                .propose(None, Command::FenceUploads { before_ms })
+                .await?;
         }
-        let parts = self.state.fenced_parts(CHUNKS).map_err(RpcError::internal)?;
+        let parts = self
+            .state
+            .fenced_parts(CHUNKS)
+            .map_err(RpcError::internal)?;
         if !parts.is_empty() {
             more |= parts.len() == CHUNKS;
-            self.proposer.propose(None, Command::DropParts(parts)).await?;
+            self.proposer
+                .propose(None, Command::DropParts(parts))
+                .await?;
         }
         Ok(more)
     }

@@ -22,11 +22,23 @@ impl GatewayReports {
         let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|name, _| known.binary_search(name).is_ok());
         let traffic = reports.get(name).and_then(|last| last.traffic);
-        reports.insert(name.clone(), Reported { at: Instant::now(), report, traffic });
+        reports.insert(
+            name.clone(),
+            Reported {
+                at: Instant::now(),
+                report,
+                traffic,
+            },
+        );
     }
 
     pub(crate) fn record_traffic(&self, name: &NodeName, traffic: Traffic) {
-        if let Some(last) = self.0.lock().unwrap_or_else(PoisonError::into_inner).get_mut(name) {
+        if let Some(last) = self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get_mut(name)
+        {
             last.traffic = Some(traffic);
         }
     }
@@ -34,8 +46,14 @@ impl GatewayReports {
     pub(crate) fn traffic(&self, gateway: GatewayStatus) -> GatewayTraffic {
         let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_down = gateway.is_down();
-        let last = reports.get(&gateway.name).filter(|_| gateway.report.is_some() && !is_down);
-        GatewayTraffic { last_minute: last.and_then(|last| last.traffic), name: gateway.name, is_down }
+        let last = reports
+            .get(&gateway.name)
+            .filter(|_| gateway.report.is_some() && !is_down);
+        GatewayTraffic {
+            last_minute: last.and_then(|last| last.traffic),
+            name: gateway.name,
+            is_down,
+        }
     }
 
     /// Returns the status of the `known` gateways, as seen by a member that has been the leader for `led`.
@@ -44,7 +62,11 @@ impl GatewayReports {
         let status = |name: NodeName| {
             let last = reports.get(&name).filter(|last| last.at.elapsed() <= led);
             let silent_ms = last.map_or(led, |last| last.at.elapsed()).as_millis() as u64;
-            GatewayStatus { name, silent_ms, report: last.map(|last| last.report.clone()) }
+            GatewayStatus {
+                name,
+                silent_ms,
+                report: last.map(|last| last.report.clone()),
+            }
         };
         known.into_iter().map(status).collect()
     }

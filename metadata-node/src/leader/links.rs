@@ -30,22 +30,41 @@ pub(crate) struct LinkMonitor {
 }
 
 impl LinkMonitor {
-    pub(crate) fn new(raft: Raft, state: Arc<State>, liveness: Arc<Liveness>, endpoint: Endpoint) -> Self {
-        Self { raft, state, liveness, endpoint, latest: Mutex::default() }
+    pub(crate) fn new(
+        raft: Raft,
+        state: Arc<State>,
+        liveness: Arc<Liveness>,
+        endpoint: Endpoint,
+    ) -> Self {
+        Self {
+            raft,
+            state,
+            liveness,
+            endpoint,
+            latest: Mutex::default(),
+        }
     }
 
     pub(crate) fn latest(&self) -> NetworkStatus {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.latest
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Measures the links while this member is the leader, until aborted.
     pub(crate) async fn run(self: Arc<Self>, every: Duration) {
         loop {
             tokio::time::sleep(every).await;
-            let nodes = if crate::raft::is_leader(&self.raft) { self.nodes() } else { Vec::new() };
+            let nodes = if crate::raft::is_leader(&self.raft) {
+                self.nodes()
+            } else {
+                Vec::new()
+            };
             let mut status = self.measure(&nodes).await;
             // A node may have started or stopped between two probes, and a first round trip may be slow.
-            let faults = |status: &NetworkStatus| (status.describe_broken(), status.critical_sites.clone());
+            let faults =
+                |status: &NetworkStatus| (status.describe_broken(), status.critical_sites.clone());
             if faults(&status) != faults(&self.latest()) {
                 status = self.measure(&nodes).await;
             }
@@ -68,22 +87,33 @@ impl LinkMonitor {
             .nodes
             .values()
             .filter(|node| self.liveness.of(&node.name, Instant::now()).0 == NodeState::Up);
-        let by_zone =
-            BTreeMap::from_iter(up.rev().map(|node| (&node.zone, Target::data(&node.name, &node.address))));
-        self.members().into_iter().chain(by_zone.into_values()).take(MAX_PROBED).collect()
+        let by_zone = BTreeMap::from_iter(
+            up.rev()
+                .map(|node| (&node.zone, Target::data(&node.name, &node.address))),
+        );
+        self.members()
+            .into_iter()
+            .chain(by_zone.into_values())
+            .take(MAX_PROBED)
+            .collect()
     }
 
     /// Measures the links between `nodes` now.
     pub(crate) async fn measure(&self, nodes: &[Target]) -> NetworkStatus {
         let probes = nodes.iter().map(|from| {
             // Followers have no use for connections to data nodes.
-            let is_used =
-                |to: &&Target| *to != from && (from.role == Role::Data || to.role == Role::Metadata);
+            let is_used = |to: &&Target| {
+                *to != from && (from.role == Role::Data || to.role == Role::Metadata)
+            };
             self.probe(from, nodes.iter().filter(is_used).collect())
         });
         let mut links = join_all(probes).await.concat();
-        let reached = links.iter().filter(|link| link.path.is_some()).map(|link| link.to.clone());
-        let running = BTreeSet::from_iter(reached.chain(links.iter().map(|link| link.from.clone())));
+        let reached = links
+            .iter()
+            .filter(|link| link.path.is_some())
+            .map(|link| link.to.clone());
+        let running =
+            BTreeSet::from_iter(reached.chain(links.iter().map(|link| link.from.clone())));
         links.retain(|link| running.contains(&link.to));
         NetworkStatus::new(links, |site| self.is_critical(site))
     }
@@ -91,9 +121,15 @@ impl LinkMonitor {
     /// Returns whether another member reaches a node that this member does not reach.
     pub(crate) async fn is_cut_off_from(&self, node: &Target) -> bool {
         let members = self.members();
-        let links = join_all(members.iter().map(|from| self.probe(from, vec![node]))).await.concat();
-        let reaching =
-            Vec::from_iter(links.iter().filter(|link| link.path.is_some()).map(|link| link.from.as_str()));
+        let links = join_all(members.iter().map(|from| self.probe(from, vec![node])))
+            .await
+            .concat();
+        let reaching = Vec::from_iter(
+            links
+                .iter()
+                .filter(|link| link.path.is_some())
+                .map(|link| link.from.as_str()),
+        );
         !reaching.is_empty() && !reaching.contains(&self.endpoint.peer().node.as_str())
     }
 
@@ -102,31 +138,52 @@ impl LinkMonitor {
         if from.address.is_loopback() || self.state.counters().1.feature_level < WIDE_AREA {
             return Vec::new();
         }
-        let nodes = to.iter().map(|to| (to.role, to.node.clone(), to.address.clone())).collect();
+        let nodes = to
+            .iter()
+            .map(|to| (to.role, to.node.clone(), to.address.clone()))
+            .collect();
         let paths = if from.node == self.endpoint.peer().node {
             self.endpoint.probe(nodes).await
         } else {
-            match self.endpoint.call(from, &MetadataRequest::Probe(nodes).into(), TIMEOUT).await {
+            match self
+                .endpoint
+                .call(from, &MetadataRequest::Probe(nodes).into(), TIMEOUT)
+                .await
+            {
                 Ok(Response::Probed(paths)) => paths,
                 _ => Vec::new(),
             }
         };
         std::iter::zip(to, paths)
-            .map(|(to, path)| Link { from: from.node.to_string(), to: to.node.to_string(), path })
+            .map(|(to, path)| Link {
+                from: from.node.to_string(),
+                to: to.node.to_string(),
+                path,
+            })
             .collect()
     }
 
     /// Returns whether the other sites lack a majority of the metadata nodes, or cannot accept all writes.
     fn is_critical(&self, site: &BTreeSet<String>) -> bool {
         let topology = self.state.topology();
-        let members_left =
-            topology.members.iter().filter(|member| !site.contains(member.name.as_str())).count();
+        let members_left = topology
+            .members
+            .iter()
+            .filter(|member| !site.contains(member.name.as_str()))
+            .count();
         let zones = BTreeSet::from_iter(
-            topology.nodes.values().filter(|node| site.contains(node.name.as_str())).map(|node| &node.zone),
+            topology
+                .nodes
+                .values()
+                .filter(|node| site.contains(node.name.as_str()))
+                .map(|node| &node.zone),
         );
         let disks = topology.disks.keys().copied();
-        let disks_left =
-            disks.filter(|disk| topology.node_of(*disk).is_some_and(|node| !zones.contains(&node.zone)));
+        let disks_left = disks.filter(|disk| {
+            topology
+                .node_of(*disk)
+                .is_some_and(|node| !zones.contains(&node.zone))
+        });
         let refusing = |disks| refusing_groups(&topology, &disks);
         2 * members_left <= topology.members.len()
             || refusing(disks_left.collect()) > refusing(topology.disks.keys().copied().collect())

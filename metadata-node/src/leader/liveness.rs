@@ -74,7 +74,11 @@ pub struct Liveness {
 impl Liveness {
     /// Creates an empty table.
     pub fn new(suspect_after: Duration, down_after: Duration) -> Self {
-        Self { suspect_after, down_after, memory: Mutex::default() }
+        Self {
+            suspect_after,
+            down_after,
+            memory: Mutex::default(),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Memory> {
@@ -86,7 +90,11 @@ impl Liveness {
         let mut memory = self.lock();
         if leads != memory.leading_since.is_some() {
             let tally = u64::from_le_bytes(wmall_runtime::random::bytes());
-            *memory = Memory { leading_since: leads.then_some(now), tally, ..Memory::default() };
+            *memory = Memory {
+                leading_since: leads.then_some(now),
+                tally,
+                ..Memory::default()
+            };
         }
     }
 
@@ -105,12 +113,17 @@ impl Liveness {
 
     /// Returns how long this member has been the leader, or `None` if it is not.
     pub fn led_for(&self, now: Instant) -> Option<Duration> {
-        self.lock().leading_since.map(|since| now.saturating_duration_since(since))
+        self.lock()
+            .leading_since
+            .map(|since| now.saturating_duration_since(since))
     }
 
     /// Returns whether a heartbeat from `node` arrived after `then`.
     pub fn heard_after(&self, node: &NodeName, then: Instant) -> bool {
-        self.lock().heard.get(node).is_some_and(|heard| heard.at > then)
+        self.lock()
+            .heard
+            .get(node)
+            .is_some_and(|heard| heard.at > then)
     }
 
     /// Returns whether the leader's liveness information is complete: every node has sent a heartbeat or has
@@ -118,9 +131,15 @@ impl Liveness {
     pub fn is_settled(&self, topology: &Topology, now: Instant) -> bool {
         const MARGIN: Duration = Duration::from_secs(5);
         let memory = self.lock();
-        let Some(since) = memory.leading_since else { return false };
+        let Some(since) = memory.leading_since else {
+            return false;
+        };
         let waited = now.saturating_duration_since(since) >= self.suspect_after + MARGIN;
-        waited || topology.nodes.keys().all(|node| memory.heard.contains_key(node))
+        waited
+            || topology
+                .nodes
+                .keys()
+                .all(|node| memory.heard.contains_key(node))
     }
 
     /// Returns whether a node or disk that has been unresponsive for `silence` counts as down.
@@ -133,12 +152,16 @@ impl Liveness {
     pub fn has_gone(&self, node: &NodeName, successor: [u8; 16], now: Instant) -> Option<bool> {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
-        let asked = memory.successors.entry(node.clone()).or_insert((successor, now));
+        let asked = memory
+            .successors
+            .entry(node.clone())
+            .or_insert((successor, now));
         if asked.0 != successor {
             *asked = (successor, now);
         }
         let Some(at) = heard else {
-            return (now.saturating_duration_since(asked.1) >= FIRST_HEARTBEAT_WAIT).then_some(true);
+            return (now.saturating_duration_since(asked.1) >= FIRST_HEARTBEAT_WAIT)
+                .then_some(true);
         };
         if now.saturating_duration_since(at) >= GONE_AFTER {
             return Some(true);
@@ -173,22 +196,40 @@ impl Liveness {
         let feed = (heartbeat.feed_epoch, heartbeat.feed);
         let mut memory = self.lock();
         let before = memory.heard.remove(&heartbeat.node);
-        let gapless = before.as_ref().filter(|b| now.saturating_duration_since(b.at) < self.suspect_after);
-        let (since, comes_back) = (gapless.map_or(now, |b| b.since), before.is_some() && gapless.is_none());
+        let gapless = before
+            .as_ref()
+            .filter(|b| now.saturating_duration_since(b.at) < self.suspect_after);
+        let (since, comes_back) = (
+            gapless.map_or(now, |b| b.since),
+            before.is_some() && gapless.is_none(),
+        );
         let mut returns = before.map(|b| b.returns).unwrap_or_default();
         if comes_back {
             returns.push_back(now);
             returns.drain(..returns.len().saturating_sub(MAX_RETURNS));
         }
-        let heard = Heard { at: now, since, feed, facts: heartbeat.facts, disks, returns };
+        let heard = Heard {
+            at: now,
+            since,
+            feed,
+            facts: heartbeat.facts,
+            disks,
+            returns,
+        };
         memory.heard.insert(heartbeat.node, heard);
     }
 
     /// Returns how often the node's heartbeats resumed after a gap in the last hour.
     pub fn returns(&self, node: &NodeName, now: Instant) -> u64 {
         let memory = self.lock();
-        let Some(heard) = memory.heard.get(node) else { return 0 };
-        heard.returns.iter().filter(|at| now.saturating_duration_since(**at) < RETURNS_FOR).count() as u64
+        let Some(heard) = memory.heard.get(node) else {
+            return 0;
+        };
+        heard
+            .returns
+            .iter()
+            .filter(|at| now.saturating_duration_since(**at) < RETURNS_FOR)
+            .count() as u64
     }
 
     /// Returns the process information from the node's last heartbeat.
@@ -200,7 +241,9 @@ impl Liveness {
     /// [`FOLLOW_GRACE`] to do so.
     pub fn has_followed(&self, node: &NodeName, (epoch, index): (u64, u64), now: Instant) -> bool {
         let memory = self.lock();
-        let Some(heard) = memory.heard.get(node) else { return false };
+        let Some(heard) = memory.heard.get(node) else {
+            return false;
+        };
         let followed = heard.feed.0 == epoch && heard.feed.1 >= index;
         followed || now.saturating_duration_since(heard.since) >= FOLLOW_GRACE
     }
@@ -213,10 +256,16 @@ impl Liveness {
         now: Instant,
     ) -> (NodeState, Option<Duration>, BTreeMap<DiskId, DiskHeartbeat>) {
         let memory = self.lock();
-        let Some(since) = memory.leading_since else { return (NodeState::Up, None, BTreeMap::new()) };
+        let Some(since) = memory.leading_since else {
+            return (NodeState::Up, None, BTreeMap::new());
+        };
         let heard = memory.heard.get(node);
         let silent = now.saturating_duration_since(heard.map_or(since, |h| h.at.max(since)));
-        let patience = if heard.is_some() { Duration::ZERO } else { LEADER_DISCOVERY_GRACE };
+        let patience = if heard.is_some() {
+            Duration::ZERO
+        } else {
+            LEADER_DISCOVERY_GRACE
+        };
         let state = if silent >= self.down_after {
             NodeState::Down
         } else if silent >= self.suspect_after + patience {
@@ -247,7 +296,11 @@ impl Liveness {
                 _ => false,
             };
             let disks = topology.disks.values().filter(|d| d.node == *node);
-            silent.extend(disks.filter(|d| !d.is_trusted() || !counts(&d.id)).map(|d| d.id));
+            silent.extend(
+                disks
+                    .filter(|d| !d.is_trusted() || !counts(&d.id))
+                    .map(|d| d.id),
+            );
         }
         silent
     }
@@ -264,7 +317,11 @@ mod tests {
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);
         liveness.leads(true, start);
-        assert_eq!(liveness.of(&node, at(5)).0, NodeState::Up, "it may still look for the new leader");
+        assert_eq!(
+            liveness.of(&node, at(5)).0,
+            NodeState::Up,
+            "it may still look for the new leader"
+        );
         assert_eq!(liveness.of(&node, at(6)).0, NodeState::Suspect);
         let heartbeat = Heartbeat {
             node: node.clone(),
@@ -283,8 +340,14 @@ mod tests {
         assert_eq!(liveness.led_for(at(5)), Some(Duration::from_secs(5)));
         // The last heartbeat was at 4 s. A successor must wait until the node has been silent long enough.
         let has_gone = |successor, at_s| liveness.has_gone(&node, [successor; 16], at(at_s));
-        assert_eq!([3, 5, 7].map(|at_s| has_gone(1, at_s)), [Some(false), Some(false), Some(true)]);
-        assert_eq!([5, 6, 7].map(|at_s| has_gone(2, at_s)), [None, None, Some(true)]);
+        assert_eq!(
+            [3, 5, 7].map(|at_s| has_gone(1, at_s)),
+            [Some(false), Some(false), Some(true)]
+        );
+        assert_eq!(
+            [5, 6, 7].map(|at_s| has_gone(2, at_s)),
+            [None, None, Some(true)]
+        );
         assert!(liveness.refuse(&node, at(8)), "both run");
         assert!(!liveness.refuse(&node, at(38)), "that is another one");
         liveness.admit(&node);
@@ -292,14 +355,23 @@ mod tests {
         let unheard = NodeName::new("data-2").unwrap();
         let has_gone = |at_s| liveness.has_gone(&unheard, [1; 16], at(at_s));
         assert_eq!([5, 9, 10].map(has_gone), [None, None, Some(true)]);
-        assert_eq!(liveness.of(&node, at(5)), (NodeState::Up, Some(Duration::from_secs(1)), BTreeMap::new()));
+        assert_eq!(
+            liveness.of(&node, at(5)),
+            (NodeState::Up, Some(Duration::from_secs(1)), BTreeMap::new())
+        );
         assert_eq!(liveness.of(&node, at(604)).0, NodeState::Down);
         let followed = |at_s, place| liveness.has_followed(&node, place, at(at_s));
         assert!(followed(5, (0, 0)) && !followed(5, (0, 1)) && !followed(5, (7, 0)));
         assert!(followed(604, (7, 9)), "it has had the time");
         assert_eq!(liveness.returns(&node, at(604)), 0);
         liveness.hear(heartbeat, at(604));
-        assert_eq!((liveness.returns(&node, at(605)), liveness.returns(&node, at(4300))), (1, 0));
+        assert_eq!(
+            (
+                liveness.returns(&node, at(605)),
+                liveness.returns(&node, at(4300))
+            ),
+            (1, 0)
+        );
         liveness.leads(false, at(605));
         assert_eq!(liveness.led_for(at(606)), None);
         liveness.leads(true, at(700));

@@ -60,8 +60,11 @@ impl MoverReports {
         let mut all = Savings::default();
         let reports = self.lock();
         // Both tasks of a bucket count all its rules.
-        let by_bucket =
-            BTreeMap::from_iter(reports.iter().map(|(task, report)| (&task.bucket, &report.savings)));
+        let by_bucket = BTreeMap::from_iter(
+            reports
+                .iter()
+                .map(|(task, report)| (&task.bucket, &report.savings)),
+        );
         by_bucket.values().for_each(|savings| all.merge(savings));
         all
     }
@@ -87,7 +90,11 @@ struct Task {
 
 #[derive(Clone, PartialEq)]
 enum Work {
-    Job { number: u64, request: MoveRequest, created_ms: u64 },
+    Job {
+        number: u64,
+        request: MoveRequest,
+        created_ms: u64,
+    },
     Rules(Vec<LifecycleRule>),
 }
 
@@ -117,8 +124,11 @@ impl Mover {
             tokio::time::sleep(POLL_INTERVAL).await;
             // An unreadable state database stops the process.
             let wanted = this.wanted().unwrap_or_default();
-            running.retain(|task, (work, _)| wanted.get(task).is_some_and(|(next, _)| next == work));
-            this.reports.lock().retain(|task, _| running.contains_key(task));
+            running
+                .retain(|task, (work, _)| wanted.get(task).is_some_and(|(next, _)| next == work));
+            this.reports
+                .lock()
+                .retain(|task, _| running.contains_key(task));
             for (task, (work, cursor)) in wanted {
                 running.entry(task.clone()).or_insert_with(|| {
                     (
@@ -132,17 +142,32 @@ impl Mover {
 
     fn wanted(&self) -> Result<BTreeMap<Task, (Work, Cursor)>, StoreError> {
         let mut all = BTreeMap::new();
-        if !crate::raft::is_leader(&self.raft) || self.clock.is_pending() || self.state.is_indexing()? {
+        if !crate::raft::is_leader(&self.raft)
+            || self.clock.is_pending()
+            || self.state.is_indexing()?
+        {
             return Ok(all);
         }
         for (bucket, rules) in self.state.lifecycles()? {
             for rule in rules.iter().filter(|rule| !rule.filter.is_disabled) {
-                let task = Task { bucket: bucket.clone(), kind: RuleKind::of(rule) };
-                all.entry(task).or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
+                let task = Task {
+                    bucket: bucket.clone(),
+                    kind: RuleKind::of(rule),
+                };
+                all.entry(task)
+                    .or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
             }
         }
-        for stored in self.state.move_jobs()?.into_iter().filter(|stored| !stored.job.state.has_ended()) {
-            let task = Task { bucket: stored.request.bucket.clone(), kind: RuleKind::Move };
+        for stored in self
+            .state
+            .move_jobs()?
+            .into_iter()
+            .filter(|stored| !stored.job.state.has_ended())
+        {
+            let task = Task {
+                bucket: stored.request.bucket.clone(),
+                kind: RuleKind::Move,
+            };
             if stored.job.state != JobState::Running {
                 all.remove(&task);
                 continue;
@@ -159,16 +184,24 @@ impl Mover {
 
     async fn work(self: Arc<Self>, task: Task, work: Work, mut cursor: Cursor) {
         loop {
-            let wait = self.round(&task, &work, &mut cursor).await.unwrap_or_else(|error| {
-                self.reports.stall(&task, error.reason);
-                RETRY
-            });
+            let wait = self
+                .round(&task, &work, &mut cursor)
+                .await
+                .unwrap_or_else(|error| {
+                    self.reports.stall(&task, error.reason);
+                    RETRY
+                });
             tokio::time::sleep(wait).await;
         }
     }
 
     /// Makes one pass, and returns the time until the next one. A job ends when a whole pass finds nothing to move.
-    async fn round(&self, task: &Task, work: &Work, cursor: &mut Cursor) -> Result<Duration, RpcError> {
+    async fn round(
+        &self,
+        task: &Task,
+        work: &Work,
+        cursor: &mut Cursor,
+    ) -> Result<Duration, RpcError> {
         let is_whole = *cursor == Cursor::default();
         let started_ms = self.clock.now_ms();
         let mut scanning = Duration::ZERO;
@@ -178,15 +211,23 @@ impl Mover {
             Work::Rules(rules) => Duration::from_millis(
                 rules
                     .iter()
-                    .filter(|rule| rule.filter.from_ms.is_none() && rule.action != Action::PruneMarkers)
+                    .filter(|rule| {
+                        rule.filter.from_ms.is_none() && rule.action != Action::PruneMarkers
+                    })
                     .map(|rule| rule.objects.older_than_ms / 10)
                     .fold(MAX_INTERVAL_MS, u64::min)
                     .max(1000),
             ),
             Work::Job { .. } if pass == Pass::Moved || !is_whole => return Ok(Duration::ZERO),
-            Work::Job { number, request, created_ms } => {
+            Work::Job {
+                number,
+                request,
+                created_ms,
+            } => {
                 if request.objects != Selection::default() || started_ms >= created_ms + SETTLE_MS {
-                    self.proposer.propose(None, Command::AdvanceMove(*number, None)).await?;
+                    self.proposer
+                        .propose(None, Command::AdvanceMove(*number, None))
+                        .await?;
                 }
                 return Ok(POLL_INTERVAL);
             }
@@ -201,24 +242,38 @@ impl Mover {
         cursor: &mut Cursor,
         scanning: &mut Duration,
     ) -> Result<Pass, RpcError> {
-        let job = if let Work::Job { number, .. } = work { Some(*number) } else { None };
+        let job = if let Work::Job { number, .. } = work {
+            Some(*number)
+        } else {
+            None
+        };
         let pace = Pace::default();
         let mut pass = Pass::NothingDue;
         let mut savings = Savings::default();
         loop {
             let started = Instant::now();
-            let page = self.scan(task.clone(), work.clone(), cursor.clone()).await?;
+            let page = self
+                .scan(task.clone(), work.clone(), cursor.clone())
+                .await?;
             *scanning += started.elapsed();
             savings.merge(&page.savings);
             if !page.expired.is_empty() {
                 self.proposer
-                    .propose(None, Command::ExpireObjects(task.bucket.clone(), page.expired))
+                    .propose(
+                        None,
+                        Command::ExpireObjects(task.bucket.clone(), page.expired),
+                    )
                     .await?;
             }
             let has_moves = !page.moves.is_empty();
-            let purpose = Purpose::Move { bucket: page.bucket, job };
+            let purpose = Purpose::Move {
+                bucket: page.bucket,
+                job,
+            };
             let moving = Vec::from_iter(
-                page.moves.iter().map(|(file, due)| self.reencoder.run(*file, due, purpose, &pace)),
+                page.moves
+                    .iter()
+                    .map(|(file, due)| self.reencoder.run(*file, due, purpose, &pace)),
             );
             let mut moving = stream::iter(moving).buffer_unordered(CONCURRENT);
             while let Some(moved) = moving.next().await {
@@ -227,11 +282,17 @@ impl Mover {
                 {
                     self.reports.stall(task, why.clone());
                 }
-                pass = pass.max(if moved.is_ok() { Pass::Moved } else { Pass::Failed });
+                pass = pass.max(if moved.is_ok() {
+                    Pass::Moved
+                } else {
+                    Pass::Failed
+                });
             }
             *cursor = page.next.unwrap_or_default();
             if let Some(number) = job.filter(|_| has_moves) {
-                self.proposer.propose(None, Command::AdvanceMove(number, Some(cursor.clone()))).await?;
+                self.proposer
+                    .propose(None, Command::AdvanceMove(number, Some(cursor.clone())))
+                    .await?;
             }
             if *cursor == Cursor::default() {
                 break;
@@ -245,9 +306,16 @@ impl Mover {
         let state = self.state.clone();
         let now_ms = self.clock.now_ms();
         let scanning = tokio::task::spawn_blocking(move || match work {
-            Work::Job { request, created_ms, .. } => state.due_by_request(&request, created_ms, &cursor),
+            Work::Job {
+                request,
+                created_ms,
+                ..
+            } => state.due_by_request(&request, created_ms, &cursor),
             Work::Rules(_) => state.due_by_rules(&task.bucket, task.kind, now_ms, &cursor),
         });
-        scanning.await.map_err(RpcError::internal)?.map_err(RpcError::internal)
+        scanning
+            .await
+            .map_err(RpcError::internal)?
+            .map_err(RpcError::internal)
     }
 }

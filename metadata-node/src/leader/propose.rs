@@ -28,10 +28,21 @@ use crate::types::Raft;
 const MIB: u64 = 1 << 20;
 
 /// Limits on the number of queued commands.
-const COMMANDS: Bounds = Bounds { room: 3584, most: 1536, kept: 1024, first: 64, reserve: 512 };
+const COMMANDS: Bounds = Bounds {
+    room: 3584,
+    most: 1536,
+    kept: 1024,
+    first: 64,
+    reserve: 512,
+};
 /// Limits on the total size of queued commands, in bytes.
-const BYTES: Bounds =
-    Bounds { room: 48 * MIB, most: 24 * MIB, kept: 16 * MIB, first: 4 * MIB, reserve: 16 * MIB };
+const BYTES: Bounds = Bounds {
+    room: 48 * MIB,
+    most: 24 * MIB,
+    kept: 16 * MIB,
+    first: 4 * MIB,
+    reserve: 16 * MIB,
+};
 /// Maximum number of commands in one Raft entry.
 const MAX_COMMANDS: usize = 256;
 /// Size in bytes at which no further commands are added to an entry.
@@ -81,13 +92,36 @@ impl Proposer {
         let (queue, waiting) = mpsc::channel((COMMANDS.room + COMMANDS.reserve) as usize);
         tokio::spawn(run(raft, clock, waiting));
         let (commands, bytes) = (Room::new(COMMANDS), Room::new(BYTES));
-        let own = Arc::new(Actor { role: Role::Metadata, name });
-        Self { queue, commands, bytes, own, volumes, state, replication }
+        let own = Arc::new(Actor {
+            role: Role::Metadata,
+            name,
+        });
+        Self {
+            queue,
+            commands,
+            bytes,
+            own,
+            volumes,
+            state,
+            replication,
+        }
     }
 
     /// Proposes a command on this member's own behalf and waits for the result.
-    pub async fn propose(&self, request: Option<RequestId>, command: Command) -> Result<Response, RpcError> {
-        self.queue(self.own.clone(), Envelope { request, by: None, command }).await
+    pub async fn propose(
+        &self,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> Result<Response, RpcError> {
+        self.queue(
+            self.own.clone(),
+            Envelope {
+                request,
+                by: None,
+                command,
+            },
+        )
+        .await
     }
 
     /// Proposes a command on behalf of `by`, charging it to that principal's share of the queue.
@@ -97,7 +131,15 @@ impl Proposer {
         by: Actor,
         command: Command,
     ) -> Result<Response, RpcError> {
-        self.queue(Arc::new(by), Envelope { request, by: None, command }).await
+        self.queue(
+            Arc::new(by),
+            Envelope {
+                request,
+                by: None,
+                command,
+            },
+        )
+        .await
     }
 
     /// Proposes a user's or operator's command, which is recorded in the audit log.
@@ -107,14 +149,25 @@ impl Proposer {
         by: Actor,
         command: Command,
     ) -> Result<Response, RpcError> {
-        self.queue(Arc::new(by.clone()), Envelope { request, by: Some(by), command }).await
+        self.queue(
+            Arc::new(by.clone()),
+            Envelope {
+                request,
+                by: Some(by),
+                command,
+            },
+        )
+        .await
     }
 
     /// Returns the name, current use and capacity of both queue limits: commands and bytes.
     pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 2] {
         let (commands, most_commands) = self.commands.filled();
         let (bytes, most_bytes) = self.bytes.filled();
-        [("commands", commands, most_commands), ("command_bytes", bytes, most_bytes)]
+        [
+            ("commands", commands, most_commands),
+            ("command_bytes", bytes, most_bytes),
+        ]
     }
 
     /// Reserves queue capacity for one command and its bytes. Reserves both or neither.
@@ -122,40 +175,74 @@ impl Proposer {
         let privileged = holder.role.is_privileged();
         let full = |refusal| {
             let reason = match refusal {
-                Refusal::Own => format!("{holder} has too many commands queued at the metadata leader"),
+                Refusal::Own => {
+                    format!("{holder} has too many commands queued at the metadata leader")
+                }
                 Refusal::All => "the metadata leader's command queue is full".to_string(),
             };
-            RpcError::new(ErrorCode::Busy, reason).hint("reduce the number of concurrent requests and retry")
+            RpcError::new(ErrorCode::Busy, reason)
+                .hint("reduce the number of concurrent requests and retry")
         };
-        let command = self.commands.try_take(holder.clone(), privileged, 1).map_err(full)?;
-        let bytes = self.bytes.try_take(holder.clone(), privileged, bytes as u64).map_err(full)?;
+        let command = self
+            .commands
+            .try_take(holder.clone(), privileged, 1)
+            .map_err(full)?;
+        let bytes = self
+            .bytes
+            .try_take(holder.clone(), privileged, bytes as u64)
+            .map_err(full)?;
         Ok([command, bytes])
     }
 
     async fn queue(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
-        self.agree(holder, envelope).instrument(wmall_traces::step("agree on it and sync")).await
+        self.agree(holder, envelope)
+            .instrument(wmall_traces::step("agree on it and sync"))
+            .await
     }
 
     async fn agree(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
         let _frame = Frame::enter("waiting for a quorum");
         // Let the retry of an applied command through even when space is low: it only returns the stored
         // response.
-        let answered = envelope.request.as_ref().is_some_and(|request| self.state.has_answer(request));
+        let answered = envelope
+            .request
+            .as_ref()
+            .is_some_and(|request| self.state.has_answer(request));
         if envelope.command.grows() && !answered {
             self.volumes.check()?;
         }
         let bytes = codec::encode(&envelope).len();
         if bytes > MAX_COMMAND {
-            let reason = format!("the command is {bytes} bytes long, but the limit is {MAX_COMMAND} bytes");
+            let reason =
+                format!("the command is {bytes} bytes long, but the limit is {MAX_COMMAND} bytes");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         let (reply, answer) = oneshot::channel();
-        let full = || RpcError::new(ErrorCode::Busy, "the metadata leader's command queue is full");
+        let full = || {
+            RpcError::new(
+                ErrorCode::Busy,
+                "the metadata leader's command queue is full",
+            )
+        };
         let _places = self.places(&holder, bytes)?;
-        self.queue.try_send(Waiting { envelope, bytes, _places, reply }).map_err(|_| full())?;
-        match self.replication.timeout(TIMEOUT, self.replication.share(answer)).await {
+        self.queue
+            .try_send(Waiting {
+                envelope,
+                bytes,
+                _places,
+                reply,
+            })
+            .map_err(|_| full())?;
+        match self
+            .replication
+            .timeout(TIMEOUT, self.replication.share(answer))
+            .await
+        {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(RpcError::new(ErrorCode::ShuttingDown, "the metadata node is stopping")),
+            Ok(Err(_)) => Err(RpcError::new(
+                ErrorCode::ShuttingDown,
+                "the metadata node is stopping",
+            )),
             Err(_) => Err(RpcError::new(
                 ErrorCode::NoQuorum,
                 "the command was not committed within 10 s; it may still take effect",
@@ -169,7 +256,9 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
     let places = Arc::new(Semaphore::new(IN_FLIGHT));
     while let Some(first) = commands.recv().await {
         // Wait for an in-flight slot first, so that the batch can grow while earlier entries are written.
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(place) = places.clone().acquire_owned().await else {
+            return;
+        };
         if first.reply.is_closed() {
             continue;
         }
@@ -182,11 +271,19 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
             bytes += next.bytes;
             batch.push(next);
         }
-        let (envelopes, replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
-        let payload = Bytes::from(codec::encode(&Batch { now_ms: clock.stamp(), items: envelopes }));
+        let (envelopes, replies): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
+        let payload = Bytes::from(codec::encode(&Batch {
+            now_ms: clock.stamp(),
+            items: envelopes,
+        }));
         // A committed entry that cannot be decoded would halt every member permanently.
         if payload.len() > TEST_DECODE_ABOVE && codec::decode::<Batch>(&payload).is_err() {
-            let code = if replies.len() > 1 { ErrorCode::Busy } else { ErrorCode::OutOfBounds };
+            let code = if replies.len() > 1 {
+                ErrorCode::Busy
+            } else {
+                ErrorCode::OutOfBounds
+            };
             let error = RpcError::new(code, "the commands are too large for one Raft log entry")
                 .hint("send smaller or fewer concurrent requests");
             for reply in replies {
@@ -198,8 +295,9 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         tokio::spawn(async move {
             let outcome = raft.client_write(payload).await;
             drop(place);
-            let answers =
-                outcome.map_err(|e| refused(&e)).and_then(|r| decode_answers(&r.data, replies.len()));
+            let answers = outcome
+                .map_err(|e| refused(&e))
+                .and_then(|r| decode_answers(&r.data, replies.len()));
             match answers {
                 Ok(answers) => {
                     for (reply, answer) in replies.into_iter().zip(answers) {
@@ -216,14 +314,20 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
     }
 }
 
-fn decode_answers(bytes: &[u8], expected: usize) -> Result<Vec<Result<Response, RpcError>>, RpcError> {
+fn decode_answers(
+    bytes: &[u8],
+    expected: usize,
+) -> Result<Vec<Result<Response, RpcError>>, RpcError> {
     let encoded: Vec<Vec<u8>> = codec::decode(bytes).map_err(RpcError::internal)?;
     if encoded.len() != expected {
         return Err(RpcError::internal(
             "the number of responses does not match the number of commands in the Raft entry",
         ));
     }
-    Ok(encoded.iter().map(|b| codec::decode(b).map_err(RpcError::internal).and_then(|a| a)).collect())
+    Ok(encoded
+        .iter()
+        .map(|b| codec::decode(b).map_err(RpcError::internal).and_then(|a| a))
+        .collect())
 }
 
 fn refused(error: &RaftError<u64, ClientWriteError<u64, crate::types::Member>>) -> RpcError {
@@ -232,9 +336,10 @@ fn refused(error: &RaftError<u64, ClientWriteError<u64, crate::types::Member>>) 
             not_leader(forward.leader_node.as_ref())
         }
         RaftError::APIError(other) => RpcError::internal(other),
-        RaftError::Fatal(fatal) => {
-            RpcError::new(ErrorCode::ShuttingDown, format!("this metadata node stopped: {fatal}"))
-        }
+        RaftError::Fatal(fatal) => RpcError::new(
+            ErrorCode::ShuttingDown,
+            format!("this metadata node stopped: {fatal}"),
+        ),
     }
 }
 
@@ -248,8 +353,16 @@ mod tests {
     use super::*;
 
     /// Reserves queue capacity for commands of `bytes` each until the principal is rejected.
-    fn fill(proposer: &Proposer, role: Role, name: &str, bytes: usize) -> Vec<[Reservation<Holder>; 2]> {
-        let holder = Arc::new(Actor { role, name: name.parse().unwrap() });
+    fn fill(
+        proposer: &Proposer,
+        role: Role,
+        name: &str,
+        bytes: usize,
+    ) -> Vec<[Reservation<Holder>; 2]> {
+        let holder = Arc::new(Actor {
+            role,
+            name: name.parse().unwrap(),
+        });
         std::iter::from_fn(|| proposer.places(&holder, bytes).ok()).collect()
     }
 
@@ -258,7 +371,10 @@ mod tests {
         let (queue, _waiting) = mpsc::channel(1);
         let name: NodeName = "metadata-1".parse().unwrap();
         let volumes = Volumes::new(name.clone());
-        let own = Arc::new(Actor { role: Role::Metadata, name });
+        let own = Arc::new(Actor {
+            role: Role::Metadata,
+            name,
+        });
         let store = wmall_kv::MemoryStore::default();
         let state = Arc::new(State::open(Box::new(store)).unwrap());
         for bytes in [1, MAX_COMMAND] {
@@ -278,7 +394,11 @@ mod tests {
             for n in 0..100 {
                 others.extend(fill(&proposer, Role::Client, &format!("other-{n}"), bytes));
             }
-            assert_eq!(fill(&proposer, Role::Client, "late", bytes).len(), 0, "a hundred fill it");
+            assert_eq!(
+                fill(&proposer, Role::Client, "late", bytes).len(),
+                0,
+                "a hundred fill it"
+            );
             assert!(!fill(&proposer, Role::Admin, "operator", bytes).is_empty());
             assert!(!fill(&proposer, Role::Metadata, "metadata-1", bytes).is_empty());
         }

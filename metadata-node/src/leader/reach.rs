@@ -42,7 +42,10 @@ impl Failures {
 
     /// Returns the number of consecutive failed probes of the node's current address.
     pub(crate) fn of(&self, node: &NodeInfo) -> u64 {
-        self.lock().get(&node.name).filter(|(at, _)| *at == node.address).map_or(0, |(_, failed)| *failed)
+        self.lock()
+            .get(&node.name)
+            .filter(|(at, _)| *at == node.address)
+            .map_or(0, |(_, failed)| *failed)
     }
 
     fn record(&self, node: &NodeInfo, reached: bool) {
@@ -51,9 +54,18 @@ impl Failures {
             failures.remove(&node.name);
             return;
         }
-        let entry = failures.entry(node.name.clone()).or_insert_with(|| (node.address.clone(), 0));
+        let entry = failures
+            .entry(node.name.clone())
+            .or_insert_with(|| (node.address.clone(), 0));
         // A new address restarts the count.
-        *entry = (node.address.clone(), if entry.0 == node.address { entry.1 + 1 } else { 1 });
+        *entry = (
+            node.address.clone(),
+            if entry.0 == node.address {
+                entry.1 + 1
+            } else {
+                1
+            },
+        );
     }
 }
 
@@ -79,9 +91,15 @@ impl Reach {
                 continue;
             }
             let topology = this.state.topology();
-            this.failures.lock().retain(|node, _| topology.nodes.contains_key(node));
+            this.failures
+                .lock()
+                .retain(|node, _| topology.nodes.contains_key(node));
             let mut running = JoinSet::new();
-            for node in topology.nodes.values().filter(|node| this.is_up(&node.name)) {
+            for node in topology
+                .nodes
+                .values()
+                .filter(|node| this.is_up(&node.name))
+            {
                 let (this, room, node) = (this.clone(), room.clone(), node.clone());
                 running.spawn(async move {
                     let _place = room.acquire_owned().await;
@@ -122,7 +140,10 @@ impl Reach {
 /// Returns whether the error means that the node was not reached. That includes `Denied`: a data node never
 /// denies this call to a metadata node, so another process must be listening at its address.
 fn is_unreached(error: &RpcError) -> bool {
-    matches!(error.code, ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::Denied)
+    matches!(
+        error.code,
+        ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::Denied
+    )
 }
 
 #[cfg(test)]
@@ -143,7 +164,11 @@ mod tests {
         (0..3).for_each(|_| failures.record(&at(1), false));
         assert_eq!((failures.of(&at(1)), failures.of(&at(2))), (3, 0));
         failures.record(&at(2), false);
-        assert_eq!((failures.of(&at(1)), failures.of(&at(2))), (0, 1), "another address is another way");
+        assert_eq!(
+            (failures.of(&at(1)), failures.of(&at(2))),
+            (0, 1),
+            "another address is another way"
+        );
         failures.record(&at(2), true);
         assert_eq!(failures.of(&at(2)), 0);
     }
@@ -151,7 +176,19 @@ mod tests {
     #[test]
     fn busy_counts_as_reached_but_denied_does_not() {
         let unreached = |code| is_unreached(&RpcError::new(code, "x"));
-        assert!([ErrorCode::Timeout, ErrorCode::Unreachable, ErrorCode::Denied].into_iter().all(unreached));
-        assert!(![ErrorCode::Busy, ErrorCode::ShuttingDown].into_iter().any(unreached));
+        assert!(
+            [
+                ErrorCode::Timeout,
+                ErrorCode::Unreachable,
+                ErrorCode::Denied
+            ]
+            .into_iter()
+            .all(unreached)
+        );
+        assert!(
+            ![ErrorCode::Busy, ErrorCode::ShuttingDown]
+                .into_iter()
+                .any(unreached)
+        );
     }
 }

@@ -95,7 +95,10 @@ impl Leadership {
                 membership: state.membership_state.effective().clone(),
             })
         });
-        reading.await.map_err(stopped)?.ok_or_else(|| not_leader(crate::raft::leader(raft).as_ref()))
+        reading
+            .await
+            .map_err(stopped)?
+            .ok_or_else(|| not_leader(crate::raft::leader(raft).as_ref()))
     }
 
     /// Returns whether the leader and these followers are a majority, in both configurations of a membership change.
@@ -107,8 +110,9 @@ impl Leadership {
 
     /// Waits for the committed entries. Only an entry of its own shows a leader what its predecessors have committed.
     async fn until_applied(&self, raft: &Raft) -> Result<(), RpcError> {
-        let is_enough =
-            |applied: LogId<u64>| Some(applied) >= self.committed && applied.leader_id >= self.vote.leader_id;
+        let is_enough = |applied: LogId<u64>| {
+            Some(applied) >= self.committed && applied.leader_id >= self.vote.leader_id
+        };
         raft.metrics()
             .wait_for(|metrics| metrics.last_applied.is_some_and(is_enough))
             .await
@@ -121,7 +125,9 @@ impl Leadership {
 async fn confirm_by(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
     let leadership = Leadership::of(raft).await?;
     let leader = leadership.vote.leader_id;
-    if witness.vote != (leader.term, leader.node_id) || !leadership.has_majority(&[witness.member].into()) {
+    if witness.vote != (leader.term, leader.node_id)
+        || !leadership.has_majority(&[witness.member].into())
+    {
         return Ok(false);
     }
     leadership.until_applied(raft).await.map(|()| true)
@@ -129,14 +135,33 @@ async fn confirm_by(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
 
 async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcError> {
     let leadership = Leadership::of(&raft).await?;
-    let Leadership { vote, ref membership, .. } = leadership;
+    let Leadership {
+        vote,
+        ref membership,
+        ..
+    } = leadership;
     let mut heartbeats = FuturesUnordered::new();
-    for id in membership.voter_ids().filter(|id| *id != vote.leader_id.node_id) {
-        let Some(member) = membership.get_node(&id).cloned() else { continue };
-        let remote = Remote { peers: peers.clone(), id, member };
-        let heartbeat =
-            AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-        heartbeats.push(tokio::spawn(async move { (id, remote.append(heartbeat, HEARTBEAT_TIMEOUT).await) }));
+    for id in membership
+        .voter_ids()
+        .filter(|id| *id != vote.leader_id.node_id)
+    {
+        let Some(member) = membership.get_node(&id).cloned() else {
+            continue;
+        };
+        let remote = Remote {
+            peers: peers.clone(),
+            id,
+            member,
+        };
+        let heartbeat = AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        heartbeats.push(tokio::spawn(async move {
+            (id, remote.append(heartbeat, HEARTBEAT_TIMEOUT).await)
+        }));
     }
     let mut followers = BTreeSet::new();
     while !leadership.has_majority(&followers) {
@@ -165,14 +190,22 @@ async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<Waiting>
 }
 
 async fn within_timeout<T>(work: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
-    tokio::time::timeout(TIMEOUT, work).await.map_err(|_| no_quorum())?
+    tokio::time::timeout(TIMEOUT, work)
+        .await
+        .map_err(|_| no_quorum())?
 }
 
 fn no_quorum() -> RpcError {
-    RpcError::new(ErrorCode::NoQuorum, "cannot reach a majority of the metadata nodes")
-        .hint("check that a majority of the metadata nodes is up: `wmall status`")
+    RpcError::new(
+        ErrorCode::NoQuorum,
+        "cannot reach a majority of the metadata nodes",
+    )
+    .hint("check that a majority of the metadata nodes is up: `wmall status`")
 }
 
 fn stopped(why: impl std::fmt::Display) -> RpcError {
-    RpcError::new(ErrorCode::ShuttingDown, format!("this metadata node is stopping: {why}"))
+    RpcError::new(
+        ErrorCode::ShuttingDown,
+        format!("this metadata node is stopping: {why}"),
+    )
 }

@@ -34,7 +34,10 @@ pub(super) struct Pace {
 
 impl Default for Pace {
     fn default() -> Self {
-        Self { until: Mutex::default(), share: Semaphore::new(LARGE_BYTES as usize) }
+        Self {
+            until: Mutex::default(),
+            share: Semaphore::new(LARGE_BYTES as usize),
+        }
     }
 }
 
@@ -104,13 +107,21 @@ impl Reencoder {
         // Each move takes space until its old pieces are deleted, so a nearly full cluster moves in small steps.
         let stored: u64 = counters.pools.values().map(|pool| pool.bytes).sum();
         if counters.level >= CapacityLevel::Danger
-            && (due.plan.needed_bytes > due.plan.released_bytes || counters.condemned.bytes > stored / 100)
+            && (due.plan.needed_bytes > due.plan.released_bytes
+                || counters.condemned.bytes > stored / 100)
         {
             return Err("the cluster is nearly full, so moves wait for space".into());
         }
 
-        if due.to.bytes_per_second.is_some_and(|rate| due.plan.bytes / rate > self.upload_grace_ms / 1000) {
-            return Err(format!("at this rate, {} would take longer than `upload_grace`", due.name));
+        if due
+            .to
+            .bytes_per_second
+            .is_some_and(|rate| due.plan.bytes / rate > self.upload_grace_ms / 1000)
+        {
+            return Err(format!(
+                "at this rate, {} would take longer than `upload_grace`",
+                due.name
+            ));
         }
         let topology = self.state.topology();
         let rows = topology
@@ -124,9 +135,10 @@ impl Reencoder {
             .find(|disk| rows.clone().any(|row| row.slots.contains(disk)))
             .and_then(|disk| topology.node_of(disk))
         {
-            Some(node) => {
-                Err(format!("pool {} needs a disk of {}, which is unavailable", due.to.pool, node.name))
-            }
+            Some(node) => Err(format!(
+                "pool {} needs a disk of {}, which is unavailable",
+                due.to.pool, node.name
+            )),
             None => Ok(()),
         }
     }
@@ -140,17 +152,30 @@ impl Reencoder {
         pace: &Pace,
     ) -> Result<(), String> {
         let bytes = due.plan.bytes.clamp(256 << 10, LARGE_BYTES.into()) as u32;
-        let _share = pace.share.acquire_many(due.to.bytes_per_second.map_or(0, |_| bytes)).await;
-        let window =
-            if matches!(purpose, Purpose::Move { job: None, .. }) { &self.of_rules } else { &self.of_jobs };
+        let _share = pace
+            .share
+            .acquire_many(due.to.bytes_per_second.map_or(0, |_| bytes))
+            .await;
+        let window = if matches!(purpose, Purpose::Move { job: None, .. }) {
+            &self.of_rules
+        } else {
+            &self.of_jobs
+        };
         let _room = window.acquire_many(bytes).await;
         self.check(due)?;
         match Box::pin(self.copy(file, due, purpose, pace)).await {
             // The file was deleted meanwhile.
-            Err(_) if self.state.pools_of(&file).is_ok_and(|pools| pools.is_empty()) => Ok(()),
-            copied => {
-                copied.map_err(|error| format!("cannot move {} to pool {}: {error}", due.name, due.to.pool))
+            Err(_)
+                if self
+                    .state
+                    .pools_of(&file)
+                    .is_ok_and(|pools| pools.is_empty()) =>
+            {
+                Ok(())
             }
+            copied => copied.map_err(|error| {
+                format!("cannot move {} to pool {}: {error}", due.name, due.to.pool)
+            }),
         }
     }
 
@@ -176,6 +201,9 @@ impl Reencoder {
             }
             writer.write(&bytes).await?;
         }
-        writer.finish(purpose, Attributes::default()).await.map(drop)
+        writer
+            .finish(purpose, Attributes::default())
+            .await
+            .map(drop)
     }
 }

@@ -12,7 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tracing::Instrument;
-use wmall_placement::{Budget, Candidate, DiskFact, DiskState, Policy, RepairPlan, Snapshot, plan_repairs};
+use wmall_placement::{
+    Budget, Candidate, DiskFact, DiskState, Policy, RepairPlan, Snapshot, plan_repairs,
+};
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, UsageSample};
 use wmall_proto::status::NodeState;
 use wmall_proto::topology::{DiskInfo, Topology};
@@ -77,7 +79,15 @@ impl Repairer {
         sample_ms: u64,
         clock: Arc<ClusterClock>,
     ) -> Self {
-        Self { raft, state, liveness, rules, sample_ms, clock, known: Arc::default() }
+        Self {
+            raft,
+            state,
+            liveness,
+            rules,
+            sample_ms,
+            clock,
+            known: Arc::default(),
+        }
     }
 
     fn known(&self) -> MutexGuard<'_, RepairMemory> {
@@ -86,7 +96,11 @@ impl Repairer {
 
     /// Returns the last plan, for the cluster status. Empty unless this member is the leader.
     pub(crate) fn last_plan(&self) -> RepairPlan {
-        if self.leads() { self.known().plan.clone() } else { RepairPlan::default() }
+        if self.leads() {
+            self.known().plan.clone()
+        } else {
+            RepairPlan::default()
+        }
     }
 
     /// Returns the cluster's capacity level as of the last round.
@@ -108,7 +122,11 @@ impl Repairer {
                 // Discard the observations of an earlier term, which may be stale by the next one.
                 *self.known() = RepairMemory::default();
             } else {
-                match self.round(&proposer).instrument(wmall_traces::task("repair", None, None)).await {
+                match self
+                    .round(&proposer)
+                    .instrument(wmall_traces::task("repair", None, None))
+                    .await
+                {
                     Ok(so) => goes_on = so,
                     Err(error) => tracing::info!(
                         name: "failed_to_plan_repairs_retrying",
@@ -135,12 +153,21 @@ impl Repairer {
             let counters = this.state.counters().1;
             let report = Space::now(&topology, &counters, &this.liveness, Instant::now()).report();
             this.record_level(&report);
-            let halted = plan.halted.as_ref().map(|h| (h.disks.len() as u64, h.of as u64));
+            let halted = plan
+                .halted
+                .as_ref()
+                .map(|h| (h.disks.len() as u64, h.of as u64));
             let moving = halted.is_some() || !plan.is_at_rest() || snapshot.is_anything_arriving();
             let rested = !moving && counters.moves != PendingMoveEvents::default();
-            let news = rested || counters.level != report.level || counters.halted != halted.is_some();
+            let news =
+                rested || counters.level != report.level || counters.halted != halted.is_some();
             let (level, ratio_ppm) = (report.level, report.ratio_ppm);
-            let conditions = news.then_some(Command::RecordConditions { level, ratio_ppm, halted, moving });
+            let conditions = news.then_some(Command::RecordConditions {
+                level,
+                ratio_ppm,
+                halted,
+                moving,
+            });
             (topology, snapshot, plan, conditions)
         };
         let planned = tokio::task::spawn_blocking(planning).await;
@@ -150,13 +177,19 @@ impl Repairer {
             known.plan = plan.clone();
             std::mem::replace(&mut known.map, topology.version)
         };
-        let (down, back) = changes(&topology, &snapshot, |disk| self.is_reported_healthy(&topology, disk));
+        let (down, back) = changes(&topology, &snapshot, |disk| {
+            self.is_reported_healthy(&topology, disk)
+        });
         if !(down.is_empty() && back.is_empty()) {
             tracing::info!(name: "disks_changed", ?down, ?back, "disks went down or came back");
-            proposer.propose(None, Command::RecordDisks { down, back }).await?;
+            proposer
+                .propose(None, Command::RecordDisks { down, back })
+                .await?;
         }
         for disk in self.failed(&topology) {
-            proposer.propose(None, Command::MarkUnverified(disk)).await?;
+            proposer
+                .propose(None, Command::MarkUnverified(disk))
+                .await?;
         }
         self.end_jobs(&topology, proposer).await?;
         self.record_usage(proposer).await?;
@@ -176,7 +209,10 @@ impl Repairer {
             reason = plan.moves[0].reason.as_str(),
             "moving slots to other disks"
         );
-        proposer.propose(None, Command::MoveSlots(moves)).await.map(|_| true)
+        proposer
+            .propose(None, Command::MoveSlots(moves))
+            .await
+            .map(|_| true)
     }
 
     /// Returns the disks that were last reported as failed but whose contents the cluster map still trusts.
@@ -186,36 +222,66 @@ impl Repairer {
     fn failed(&self, topology: &Topology) -> Vec<DiskId> {
         let failed = |disk: &&DiskInfo| {
             let (_, _, beats) = self.liveness.of(&disk.node, Instant::now());
-            let failed = beats.get(&disk.id).is_some_and(|b| b.failed && b.incarnation == disk.incarnation);
-            failed && (!clean_groups(topology, disk.id).is_empty() || is_trusted_source(topology, disk.id))
+            let failed = beats
+                .get(&disk.id)
+                .is_some_and(|b| b.failed && b.incarnation == disk.incarnation);
+            failed
+                && (!clean_groups(topology, disk.id).is_empty()
+                    || is_trusted_source(topology, disk.id))
         };
-        topology.disks.values().filter(failed).map(|d| d.id).collect()
+        topology
+            .disks
+            .values()
+            .filter(failed)
+            .map(|d| d.id)
+            .collect()
     }
 
     /// Completes the jobs whose disks no longer hold any slots.
     async fn end_jobs(&self, topology: &Topology, proposer: &Proposer) -> Result<(), RpcError> {
         let is_empty = |disk: &DiskId| slots_and_sources(topology, *disk) == (0, 0);
-        let active = self.state.jobs().into_iter().filter(|j| !j.state.has_ended());
-        let done: Vec<u64> = active.filter(|j| j.disks.iter().all(is_empty)).map(|j| j.number).collect();
+        let active = self
+            .state
+            .jobs()
+            .into_iter()
+            .filter(|j| !j.state.has_ended());
+        let done: Vec<u64> = active
+            .filter(|j| j.disks.iter().all(is_empty))
+            .map(|j| j.number)
+            .collect();
         if !done.is_empty() {
-            proposer.propose(None, Command::Operate(Operate::EndJobs(done))).await?;
+            proposer
+                .propose(None, Command::Operate(Operate::EndJobs(done)))
+                .await?;
         }
         Ok(())
     }
 
     /// Records a usage sample for the capacity forecast, if one is due.
     async fn record_usage(&self, proposer: &Proposer) -> Result<(), RpcError> {
-        let (now, last) = (self.clock.now_ms(), self.state.samples().last().map_or(0, |s| s.at_ms));
+        let (now, last) = (
+            self.clock.now_ms(),
+            self.state.samples().last().map_or(0, |s| s.at_ms),
+        );
         if now < last.saturating_add(self.sample_ms) {
             return Ok(());
         }
         let (topology, counters) = (self.state.topology(), self.state.counters().1);
         let of_pool = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
-            topology.pools.get(id).map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
+            topology
+                .pools
+                .get(id)
+                .map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
         };
         let needed_bytes = counters.pools.iter().map(of_pool).sum();
-        let sample = UsageSample { at_ms: now, needed_bytes };
-        proposer.propose(None, Command::RecordUsage(sample)).await.map(drop)
+        let sample = UsageSample {
+            at_ms: now,
+            needed_bytes,
+        };
+        proposer
+            .propose(None, Command::RecordUsage(sample))
+            .await
+            .map(drop)
     }
 
     fn record_level(&self, report: &CapacityReport) {
@@ -232,7 +298,9 @@ impl Repairer {
 
     /// Returns whether the disk's node is sending heartbeats to this leader and reports the disk as healthy.
     pub(crate) fn is_reported_healthy(&self, topology: &Topology, disk: DiskId) -> bool {
-        let Some(info) = topology.disks.get(&disk) else { return false };
+        let Some(info) = topology.disks.get(&disk) else {
+            return false;
+        };
         let (state, heard, beats) = self.liveness.of(&info.node, Instant::now());
         state == NodeState::Up && heard.is_some() && beats.get(&disk).is_some_and(|b| !b.failed)
     }
@@ -240,11 +308,18 @@ impl Repairer {
     /// Captures the current state of disks and placement groups as input for the planner.
     pub(crate) fn snapshot(&self, topology: &Topology, now: Instant) -> Snapshot {
         let silent = self.liveness.silent(topology, now);
-        let disks =
-            topology.disks.values().filter_map(|disk| Some((disk.id, self.fact(topology, disk, now)?)));
+        let disks = topology
+            .disks
+            .values()
+            .filter_map(|disk| Some((disk.id, self.fact(topology, disk, now)?)));
         let disks: BTreeMap<DiskId, DiskFact> = disks.collect();
         let groups = self.state.group_facts(&silent);
-        Snapshot { disks, groups, zones: topology.zone_count(), now_ms: self.clock.now_ms() }
+        Snapshot {
+            disks,
+            groups,
+            zones: topology.zone_count(),
+            now_ms: self.clock.now_ms(),
+        }
     }
 
     fn fact(&self, topology: &Topology, disk: &DiskInfo, now: Instant) -> Option<DiskFact> {
@@ -263,17 +338,22 @@ impl Repairer {
         };
         // A node in maintenance is expected to be unresponsive. Its disks stay suspect, so only data that one
         // more failure would destroy is repaired.
-        let expected = info.maintenance_until_ms.is_some_and(|until| until > self.clock.now_ms());
+        let expected = info
+            .maintenance_until_ms
+            .is_some_and(|until| until > self.clock.now_ms());
         let state = match state {
             _ if disk.quarantined_ms.is_some() => DiskState::Down,
             DiskState::Down if expected => DiskState::Suspect,
             state => state,
         };
         let free = |percent: u64| {
-            let Some(b) = heartbeat.filter(|b| b.writable) else { return 0 };
+            let Some(b) = heartbeat.filter(|b| b.writable) else {
+                return 0;
+            };
             let can_have = b.capacity_bytes.min(disk.max_bytes);
             let room = can_have.saturating_sub(b.reserved_bytes) / 100 * percent;
-            room.saturating_sub(b.used_bytes).saturating_sub(b.dead_bytes)
+            room.saturating_sub(b.used_bytes)
+                .saturating_sub(b.dead_bytes)
         };
         let (free_bytes, last_bytes) = (free(BALANCE_FILL_PERCENT), free(REPAIR_FILL_PERCENT));
         let candidate = Candidate {
@@ -282,7 +362,14 @@ impl Repairer {
             zone: info.zone.clone(),
             weight: disk.weight,
         };
-        let &DiskInfo { draining, drain_paused, successor, quarantined_ms, down_since_ms, .. } = disk;
+        let &DiskInfo {
+            draining,
+            drain_paused,
+            successor,
+            quarantined_ms,
+            down_since_ms,
+            ..
+        } = disk;
         let down_since_ms = quarantined_ms.or(down_since_ms);
         Some(DiskFact {
             candidate,
@@ -305,7 +392,10 @@ impl Repairer {
             return DiskState::Up;
         }
         let since = *known.absent_since.entry(disk).or_insert(now);
-        if self.liveness.is_down_after(now.saturating_duration_since(since)) {
+        if self
+            .liveness
+            .is_down_after(now.saturating_duration_since(since))
+        {
             DiskState::Down
         } else {
             DiskState::Suspect
@@ -316,7 +406,8 @@ impl Repairer {
 /// Returns whether the disk is a trusted (`vouched`) source of any moving slot.
 fn is_trusted_source(topology: &Topology, disk: DiskId) -> bool {
     let rows = topology.pools.values().flat_map(|t| &t.rows);
-    rows.flat_map(|row| row.sources.iter().flatten()).any(|source| source.disk == disk && source.vouched)
+    rows.flat_map(|row| row.sources.iter().flatten())
+        .any(|source| source.disk == disk && source.vouched)
 }
 
 /// Returns the disks that are down but not yet recorded as down, and the disks that are recorded as down but
@@ -326,11 +417,21 @@ fn changes(
     snapshot: &Snapshot,
     well: impl Fn(DiskId) -> bool,
 ) -> (Vec<DiskId>, Vec<DiskId>) {
-    let noted = |disk: &DiskId| topology.disks.get(disk).is_some_and(|d| d.down_since_ms.is_some());
+    let noted = |disk: &DiskId| {
+        topology
+            .disks
+            .get(disk)
+            .is_some_and(|d| d.down_since_ms.is_some())
+    };
     let all = || snapshot.disks.iter();
     // A quarantined disk is already recorded as quarantined, so do not also record it as down.
-    let down =
-        all().filter(|(disk, fact)| fact.state == DiskState::Down && !noted(disk) && topology.trusts(**disk));
-    let back = all().filter(|(disk, fact)| fact.state == DiskState::Up && noted(disk) && well(**disk));
-    (down.map(|(disk, _)| *disk).collect(), back.map(|(disk, _)| *disk).collect())
+    let down = all().filter(|(disk, fact)| {
+        fact.state == DiskState::Down && !noted(disk) && topology.trusts(**disk)
+    });
+    let back =
+        all().filter(|(disk, fact)| fact.state == DiskState::Up && noted(disk) && well(**disk));
+    (
+        down.map(|(disk, _)| *disk).collect(),
+        back.map(|(disk, _)| *disk).collect(),
+    )
 }

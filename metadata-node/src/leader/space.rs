@@ -27,7 +27,12 @@ impl Space {
     /// A disk counts until it is recorded as down, so capacity does not drop when a node restarts or has yet
     /// to contact a new leader. Once pools exist, a disk without slots does not count, whatever capacity it
     /// reports.
-    pub(crate) fn now(topology: &Topology, counters: &Counters, liveness: &Liveness, now: Instant) -> Self {
+    pub(crate) fn now(
+        topology: &Topology,
+        counters: &Counters,
+        liveness: &Liveness,
+        now: Instant,
+    ) -> Self {
         let rows = || topology.pools.values().flat_map(|table| &table.rows);
         let in_rows: HashSet<_> = rows().flat_map(|row| &row.slots).collect();
         let space = |disk: &wmall_proto::topology::DiskInfo| {
@@ -38,7 +43,8 @@ impl Space {
                 disk: disk.name.clone(),
                 node: disk.node.clone(),
                 zone,
-                max_bytes: heartbeat.map_or(disk.max_bytes, |b| b.capacity_bytes.min(disk.max_bytes)),
+                max_bytes: heartbeat
+                    .map_or(disk.max_bytes, |b| b.capacity_bytes.min(disk.max_bytes)),
                 reserved_bytes: heartbeat.map_or(0, |b| b.reserved_bytes),
                 used_bytes: heartbeat.map_or(0, |b| b.used_bytes.saturating_add(b.dead_bytes)),
                 dead_bytes: heartbeat.map_or(0, |b| b.dead_bytes),
@@ -49,11 +55,19 @@ impl Space {
             })
         };
         let need = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
-            Some(PoolNeed { scheme: topology.pools.get(id)?.pool.scheme, bytes: pool.bytes })
+            Some(PoolNeed {
+                scheme: topology.pools.get(id)?.pool.scheme,
+                bytes: pool.bytes,
+            })
         };
         Self {
             disks: topology.disks.values().filter_map(space).collect(),
-            pools: counters.pools.iter().filter_map(need).filter(|p| p.bytes > 0).collect(),
+            pools: counters
+                .pools
+                .iter()
+                .filter_map(need)
+                .filter(|p| p.bytes > 0)
+                .collect(),
         }
     }
 
@@ -76,7 +90,8 @@ impl Space {
             for number in 0..new.count {
                 self.disks.push(DiskSpace {
                     disk: "disk-1".into(),
-                    node: NodeName::new(format!("new-{kind}-{number}")).map_err(RpcError::internal)?,
+                    node: NodeName::new(format!("new-{kind}-{number}"))
+                        .map_err(RpcError::internal)?,
                     zone: new.zone.clone(),
                     max_bytes: new.bytes,
                     reserved_bytes: 0,
@@ -101,8 +116,18 @@ impl Space {
         report: &CapacityReport,
         now_ms: u64,
     ) -> Option<Forecast> {
-        let space = wmall_placement::Space { disks: &self.disks, pools: &self.pools, report };
-        forecast_with(&state.samples(), &state.gross_samples().ok()?, savings, space, now_ms)
+        let space = wmall_placement::Space {
+            disks: &self.disks,
+            pools: &self.pools,
+            report,
+        };
+        forecast_with(
+            &state.samples(),
+            &state.gross_samples().ok()?,
+            savings,
+            space,
+            now_ms,
+        )
     }
 }
 
@@ -189,12 +214,24 @@ mod tests {
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
         let space = Space::now(&map, &Counters::default(), &liveness, now);
         let node = space.disks[0].node.clone();
-        let new = |count| NewNodes { count, bytes: 7, zone: "new".parse().unwrap() };
-        let plan = |count, remove| CapacityPlan { add: vec![new(count)], remove };
+        let new = |count| NewNodes {
+            count,
+            bytes: 7,
+            zone: "new".parse().unwrap(),
+        };
+        let plan = |count, remove| CapacityPlan {
+            add: vec![new(count)],
+            remove,
+        };
         let changed = space.clone().changed(&plan(2, vec![node.clone()])).unwrap();
         assert_eq!(changed.disks.len(), space.disks.len() + 1);
         assert!(changed.disks.iter().all(|disk| disk.node != node));
-        assert!(space.clone().changed(&plan(1, vec!["gone".parse().unwrap()])).is_err());
+        assert!(
+            space
+                .clone()
+                .changed(&plan(1, vec!["gone".parse().unwrap()]))
+                .is_err()
+        );
         assert!(space.changed(&plan(1001, vec![])).is_err());
     }
 
@@ -205,17 +242,32 @@ mod tests {
         liveness.leads(true, now);
         let rooms = |map: &Topology| {
             let space = Space::now(map, &counters, &liveness, now);
-            space.disks.iter().map(|d| (d.max_bytes, d.counts)).collect::<Vec<_>>()
+            space
+                .disks
+                .iter()
+                .map(|d| (d.max_bytes, d.counts))
+                .collect::<Vec<_>>()
         };
-        assert_eq!(rooms(&map), [(1000, true); 3], "before there are pools all count");
-        let pool =
-            Pool { id: PoolId(1), name: "p".parse().unwrap(), scheme: "2x".parse().unwrap(), pg_bits: 0 };
+        assert_eq!(
+            rooms(&map),
+            [(1000, true); 3],
+            "before there are pools all count"
+        );
+        let pool = Pool {
+            id: PoolId(1),
+            name: "p".parse().unwrap(),
+            scheme: "2x".parse().unwrap(),
+            pg_bits: 0,
+        };
         let rows = vec![PgRow::new(vec![DiskId(1), DiskId(2)])];
         map.pools = BTreeMap::from([(PoolId(1), PoolTable { pool, rows })]);
         for (disk, can_have) in [(1, 300), (2, u64::MAX), (3, 1)] {
             liveness.hear(heartbeat(disk, can_have), now);
         }
         assert_eq!(rooms(&map), [(300, true), (1000, true), (1, false)]);
-        assert_eq!(Space::now(&map, &counters, &liveness, now).report().level, CapacityLevel::Safe);
+        assert_eq!(
+            Space::now(&map, &counters, &liveness, now).report().level,
+            CapacityLevel::Safe
+        );
     }
 }

@@ -27,14 +27,19 @@ const REPORT_TTL: Duration = Duration::from_secs(30);
 /// much space it has.
 fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
     let is_low = |said: &MemberVolumes| said.data.is_some_and(|room| room.is_low());
-    let well = voters.iter().filter(|(_, said)| said.is_some_and(|said| !is_low(&said))).count();
+    let well = voters
+        .iter()
+        .filter(|(_, said)| said.is_some_and(|said| !is_low(&said)))
+        .count();
     if well * 2 > voters.len() {
         return None;
     }
     let low = voters.iter().filter_map(|(name, said)| {
         let room = said.filter(is_low)?.data?;
         let (free, bound) = (mebibytes(room.free_bytes), mebibytes(room.bound_bytes));
-        Some(format!("the metadata volume of {name} has {free} free, below the required {bound}"))
+        Some(format!(
+            "the metadata volume of {name} has {free} free, below the required {bound}"
+        ))
     });
     let low: Vec<String> = low.collect();
     (!low.is_empty()).then(|| low.join("; "))
@@ -51,7 +56,12 @@ pub struct Volumes {
 impl Volumes {
     /// Creates an empty table.
     pub(crate) fn new(name: NodeName) -> Arc<Self> {
-        Arc::new(Self { name, own: Mutex::default(), heard: Mutex::default(), raft: OnceLock::new() })
+        Arc::new(Self {
+            name,
+            own: Mutex::default(),
+            heard: Mutex::default(),
+            raft: OnceLock::new(),
+        })
     }
 
     /// Attaches the Raft handle, which provides the list of voters and the leadership state.
@@ -79,26 +89,37 @@ impl Volumes {
 
     /// Records the free space that another member reported.
     pub(crate) fn hear(&self, name: &str, volumes: MemberVolumes) {
-        self.heard().insert(name.to_string(), (volumes, Instant::now()));
+        self.heard()
+            .insert(name.to_string(), (volumes, Instant::now()));
     }
 
     /// Returns each voter's name and its recent report, if any.
     fn voters(&self) -> Vec<(String, Option<MemberVolumes>)> {
-        let Some(raft) = self.raft.get() else { return Vec::new() };
+        let Some(raft) = self.raft.get() else {
+            return Vec::new();
+        };
         let names: Vec<String> = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow();
             let membership = metrics.membership_config.membership();
-            membership.voter_ids().filter_map(|id| Some(membership.get_node(&id)?.name.clone())).collect()
+            membership
+                .voter_ids()
+                .filter_map(|id| Some(membership.get_node(&id)?.name.clone()))
+                .collect()
         };
         let (now, own) = (Instant::now(), self.own());
         let mut heard = self.heard();
-        heard.retain(|name, (_, at)| names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL);
+        heard.retain(|name, (_, at)| {
+            names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL
+        });
         let said = |name: &String| match name == self.name.as_str() {
             true => Some(own),
             false => heard.get(name).map(|(volumes, _)| *volumes),
         };
-        names.iter().map(|name| (name.clone(), said(name))).collect()
+        names
+            .iter()
+            .map(|name| (name.clone(), said(name)))
+            .collect()
     }
 
     /// Returns why commands that grow the metadata are being rejected. Returns `None` if they are allowed or
@@ -121,8 +142,15 @@ impl Volumes {
         let mut all = Vec::new();
         for (member, said) in self.voters() {
             let said = said.unwrap_or_default();
-            for (holds, room) in [(VolumeUse::Metadata, said.data), (VolumeUse::Backup, said.backup)] {
-                all.extend(room.map(|room| VolumeStatus { member: member.clone(), holds, room }));
+            for (holds, room) in [
+                (VolumeUse::Metadata, said.data),
+                (VolumeUse::Backup, said.backup),
+            ] {
+                all.extend(room.map(|room| VolumeStatus {
+                    member: member.clone(),
+                    holds,
+                    room,
+                }));
             }
         }
         all
@@ -139,8 +167,14 @@ mod tests {
     /// without a report.
     fn verdict(free: &[Option<u64>]) -> Option<String> {
         let said = |mib: u64| MemberVolumes {
-            data: Some(VolumeRoom { free_bytes: mib << 20, bound_bytes: 256 << 20 }),
-            backup: Some(VolumeRoom { free_bytes: 0, bound_bytes: 1 }),
+            data: Some(VolumeRoom {
+                free_bytes: mib << 20,
+                bound_bytes: 256 << 20,
+            }),
+            backup: Some(VolumeRoom {
+                free_bytes: 0,
+                bound_bytes: 1,
+            }),
         };
         let voter = |(i, free): (usize, &Option<u64>)| (format!("meta-{}", i + 1), free.map(said));
         refusal(&free.iter().enumerate().map(voter).collect::<Vec<_>>())
@@ -149,23 +183,40 @@ mod tests {
     #[test]
     fn growth_is_refused_when_a_quorum_would_be_at_risk() {
         assert_eq!(verdict(&[Some(256), Some(9999), Some(300)]), None);
-        assert_eq!(verdict(&[Some(9999), Some(40), Some(9999)]), None, "one of three");
+        assert_eq!(
+            verdict(&[Some(9999), Some(40), Some(9999)]),
+            None,
+            "one of three"
+        );
         let why = verdict(&[Some(9999), Some(40), Some(255)]).unwrap();
         assert_eq!(
             why,
             "the metadata volume of meta-2 has 40 MiB free, below the required 256 MiB; \
              the metadata volume of meta-3 has 255 MiB free, below the required 256 MiB"
         );
-        assert!(verdict(&[Some(9999), Some(40), None]).is_some(), "one is down: the low one is needed");
-        assert_eq!(verdict(&[Some(9999), None, None]), None, "silence alone is no lack of room");
+        assert!(
+            verdict(&[Some(9999), Some(40), None]).is_some(),
+            "one is down: the low one is needed"
+        );
+        assert_eq!(
+            verdict(&[Some(9999), None, None]),
+            None,
+            "silence alone is no lack of room"
+        );
         assert!(verdict(&[Some(40)]).is_some());
-        assert_eq!(verdict(&[Some(40), Some(40), Some(999), Some(999), Some(999)]), None);
+        assert_eq!(
+            verdict(&[Some(40), Some(40), Some(999), Some(999), Some(999)]),
+            None
+        );
         assert!(verdict(&[Some(40), Some(40), Some(40), Some(999), Some(999)]).is_some());
         assert_eq!(verdict(&[]), None);
     }
 
     #[test]
     fn a_volume_that_can_t_be_measured_stops_nobody() {
-        assert_eq!(refusal(&[("meta-1".into(), Some(MemberVolumes::default()))]), None);
+        assert_eq!(
+            refusal(&[("meta-1".into(), Some(MemberVolumes::default()))]),
+            None
+        );
     }
 }

@@ -25,14 +25,21 @@ pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Ve
         };
         let refusing = table.rows.iter().filter(refuses).count() as u64;
         let (pool, groups) = (table.pool.name.clone(), table.rows.len() as u64);
-        (refusing > 0).then_some(RefusingPool { pool, refusing, groups })
+        (refusing > 0).then_some(RefusingPool {
+            pool,
+            refusing,
+            groups,
+        })
     };
     topology.pools.values().filter_map(of_pool).collect()
 }
 
 /// Returns the number of placement groups that [`refusing_pools`] finds, over all pools.
 pub(crate) fn refusing_groups(topology: &Topology, takes: &HashSet<DiskId>) -> u64 {
-    refusing_pools(topology, takes).iter().map(|pool| pool.refusing).sum()
+    refusing_pools(topology, takes)
+        .iter()
+        .map(|pool| pool.refusing)
+        .sum()
 }
 
 #[cfg(test)]
@@ -73,15 +80,26 @@ mod tests {
             };
             topology.disks.insert(DiskId(i), disk);
         }
-        let rows = rows.iter().map(|row| PgRow::new(row.iter().map(|d| DiskId(*d)).collect())).collect();
+        let rows = rows
+            .iter()
+            .map(|row| PgRow::new(row.iter().map(|d| DiskId(*d)).collect()))
+            .collect();
         let (id, name) = (PoolId(1), "p".parse().unwrap());
-        let pool = Pool { id, name, scheme: scheme.parse().unwrap(), pg_bits: 2 };
+        let pool = Pool {
+            id,
+            name,
+            scheme: scheme.parse().unwrap(),
+            pg_bits: 2,
+        };
         topology.pools = BTreeMap::from([(id, PoolTable { pool, rows })]);
         topology
     }
 
     fn refusing(topology: &Topology, without: &[u32]) -> u64 {
-        let takes = (1..=6).filter(|d| !without.contains(d)).map(DiskId).collect();
+        let takes = (1..=6)
+            .filter(|d| !without.contains(d))
+            .map(DiskId)
+            .collect();
         refusing_pools(topology, &takes).first().map_or(0, |pool| {
             assert_eq!((pool.pool.as_str(), pool.groups), ("p", 4));
             pool.refusing
@@ -94,13 +112,21 @@ mod tests {
         let copies = topology("3x", &[&[1, 3, 5], &[2, 4, 6], &[1, 2, 3], &[3, 5, 6]]);
         assert_eq!(refusing(&copies, &[]), 0);
         assert_eq!(refusing(&copies, &[1]), 0);
-        assert_eq!(refusing(&copies, &[3]), 2, "two that are left in one zone are no quorum");
+        assert_eq!(
+            refusing(&copies, &[3]),
+            2,
+            "two that are left in one zone are no quorum"
+        );
         assert_eq!(refusing(&copies, &[1, 3]), 3);
         assert_eq!(refusing(&copies, &[1, 2, 3, 4, 5, 6]), 4);
         let single = topology("1x", &[&[1], &[1], &[2], &[3]]);
         assert_eq!(refusing(&single, &[1]), 2);
         let all: &[u32] = &[1, 2, 3, 4, 5, 6];
         let shards = topology("rs:4+2", &[all; 4]);
-        assert_eq!((refusing(&shards, &[1]), refusing(&shards, &[1, 2])), (0, 4), "five of six");
+        assert_eq!(
+            (refusing(&shards, &[1]), refusing(&shards, &[1, 2])),
+            (0, 4),
+            "five of six"
+        );
     }
 }

@@ -68,7 +68,10 @@ impl Appends {
     /// Returns whether the follower has confirmed `previous`, and has responded recently. Reporting that to openraft
     /// again cannot commit an entry, and reads confirm the leader by themselves (`read_index.rs`).
     fn follows_at(&self, previous: Option<LogId<u64>>) -> bool {
-        let acknowledged = *self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let acknowledged = *self
+            .acknowledged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         previous.is_some()
             && previous == self.matched
             && acknowledged.is_some_and(|at| at.elapsed() < FOLLOWS_FOR)
@@ -76,18 +79,28 @@ impl Appends {
 
     /// Sends an append, or continues to wait for it. Cancel-safe.
     pub(super) async fn send(&mut self, request: Request, patience: Duration) -> Appended {
-        let heartbeat = Request { entries: Vec::new(), ..request };
+        let heartbeat = Request {
+            entries: Vec::new(),
+            ..request
+        };
         let previous = request.prev_log_id;
         let is_empty = request.entries.is_empty();
         // The next entries would wait a round trip for the response.
         if is_empty && self.follows_at(previous) && self.remote.is_distant() {
             // A read's confirmation serves as a heartbeat too.
-            let (silence, _) =
-                self.remote.peers.answers().of(&self.remote.member.name, FOLLOWS_FOR, Instant::now());
-            let interval =
-                if silence < DISTANT_HEARTBEAT { 2 * DISTANT_HEARTBEAT } else { DISTANT_HEARTBEAT };
-            let is_repeated =
-                |(at, commit): (Instant, _)| commit == request.leader_commit && at.elapsed() < interval;
+            let (silence, _) = self.remote.peers.answers().of(
+                &self.remote.member.name,
+                FOLLOWS_FOR,
+                Instant::now(),
+            );
+            let interval = if silence < DISTANT_HEARTBEAT {
+                2 * DISTANT_HEARTBEAT
+            } else {
+                DISTANT_HEARTBEAT
+            };
+            let is_repeated = |(at, commit): (Instant, _)| {
+                commit == request.leader_commit && at.elapsed() < interval
+            };
             if !self.last_heartbeat.is_some_and(is_repeated) {
                 self.last_heartbeat = Some((Instant::now(), request.leader_commit));
                 self.spawn(heartbeat);
@@ -95,14 +108,25 @@ impl Appends {
             return Ok(Success);
         }
         let start = (request.vote, previous);
-        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let last = request
+            .entries
+            .last()
+            .map(|entry| entry.log_id)
+            .or(previous);
         let slot = usize::from(is_empty);
-        let sent = match self.in_flight[slot].take().filter(|sent| sent.start == start && sent.last <= last) {
+        let sent = match self.in_flight[slot]
+            .take()
+            .filter(|sent| sent.start == start && sent.last <= last)
+        {
             Some(sent) => {
                 self.spawn(heartbeat);
                 sent
             }
-            None => InFlight { start, last, task: AbortOnDropHandle::new(self.spawn(request)) },
+            None => InFlight {
+                start,
+                last,
+                task: AbortOnDropHandle::new(self.spawn(request)),
+            },
         };
         let is_following = self.follows_at(previous) && !is_empty;
         let sent = self.in_flight[slot].insert(sent);
@@ -117,7 +141,11 @@ impl Appends {
         match joined.map_err(|error| lost(RpcError::internal(error)))?? {
             Success => {
                 self.matched = confirmed;
-                Ok(if confirmed == last { Success } else { PartialSuccess(confirmed) })
+                Ok(if confirmed == last {
+                    Success
+                } else {
+                    PartialSuccess(confirmed)
+                })
             }
             other => Ok(other),
         }

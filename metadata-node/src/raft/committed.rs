@@ -24,7 +24,12 @@ impl CommittedMark {
     /// Opens or creates the file in `folder`.
     pub(super) fn open(folder: &Path) -> Self {
         let mut options = File::options();
-        let file = options.read(true).write(true).create(true).truncate(false).open(folder.join(NAME));
+        let file = options
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(folder.join(NAME));
         Self(
             file.inspect_err(|error| {
                 tracing::warn!(

@@ -26,10 +26,21 @@ pub(crate) fn leads_majority(raft: &Raft) -> bool {
 pub(crate) fn leader(raft: &Raft) -> Option<Member> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow();
-    metrics.membership_config.membership().get_node(&metrics.current_leader?).cloned()
+    metrics
+        .membership_config
+        .membership()
+        .get_node(&metrics.current_leader?)
+        .cloned()
 }
 
 /// Returns the index of the last entry that the leader has replicated to `member`. Only the leader knows it.
-pub(crate) fn matched_index(metrics: &openraft::RaftMetrics<u64, Member>, member: u64) -> Option<u64> {
-    metrics.replication.as_ref()?.get(&member)?.map(|last| last.index)
+pub(crate) fn matched_index(
+    metrics: &openraft::RaftMetrics<u64, Member>,
+    member: u64,
+) -> Option<u64> {
+    metrics
+        .replication
+        .as_ref()?
+        .get(&member)?
+        .map(|last| last.index)
 }

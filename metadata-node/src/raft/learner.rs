@@ -22,8 +22,9 @@ impl Closest {
     fn is_caught_up(&mut self, lag: u64, now: Instant) -> Result<bool, RpcError> {
         self.0.take_if(|(least, _)| lag < *least);
         if now - self.0.get_or_insert((lag, now)).1 > MAX_WITHOUT_GAIN {
-            let reason =
-                format!("the new member is {lag} entries behind, and is not faster than the writers");
+            let reason = format!(
+                "the new member is {lag} entries behind, and is not faster than the writers"
+            );
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint(
                 "pause bulk uploads and moves, then run the same command again; the member keeps what it has",
             ));
@@ -40,7 +41,11 @@ pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcErro
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let now = metrics.borrow();
-            let is_learner = now.membership_config.membership().learner_ids().any(|learner| learner == id);
+            let is_learner = now
+                .membership_config
+                .membership()
+                .learner_ids()
+                .any(|learner| learner == id);
             if !is_learner || now.replication.is_none() {
                 return Ok(());
             }
@@ -51,7 +56,10 @@ pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcErro
             }
         }
     };
-    reporting_advance(waiting, || matched_index(&metrics.borrow(), id).unwrap_or(0)).await
+    reporting_advance(waiting, || {
+        matched_index(&metrics.borrow(), id).unwrap_or(0)
+    })
+    .await
 }
 
 #[cfg(test)]
@@ -63,13 +71,19 @@ mod tests {
         let started = Instant::now();
         let run = |lags: [u64; 4]| {
             let mut closest = Closest::default();
-            Vec::from_iter(
-                lags.into_iter()
-                    .zip(0..)
-                    .map(|(lag, step)| closest.is_caught_up(lag, started + MAX_WITHOUT_GAIN * step).ok()),
-            )
+            Vec::from_iter(lags.into_iter().zip(0..).map(|(lag, step)| {
+                closest
+                    .is_caught_up(lag, started + MAX_WITHOUT_GAIN * step)
+                    .ok()
+            }))
         };
-        assert_eq!(run([4000, 4500, 3000, 9]), [false, false, false, true].map(Some));
-        assert_eq!(run([4000, 3000, 3500, 3000]), [Some(false), Some(false), Some(false), None]);
+        assert_eq!(
+            run([4000, 4500, 3000, 9]),
+            [false, false, false, true].map(Some)
+        );
+        assert_eq!(
+            run([4000, 3000, 3500, 3000]),
+            [Some(false), Some(false), Some(false), None]
+        );
     }
 }

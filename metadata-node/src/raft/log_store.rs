@@ -106,18 +106,29 @@ pub struct LogStore {
 impl Index {
     fn last(&self) -> Option<u64> {
         let purged = self.purged.map(|id| id.index);
-        self.entries.last_key_value().map(|(&index, _)| index).max(purged)
+        self.entries
+            .last_key_value()
+            .map(|(&index, _)| index)
+            .max(purged)
     }
 
     fn replay(&mut self, found: &Found<'_>, payload: Option<Vec<u8>>) -> Result<(), String> {
         match found.kind {
             BLANK | NORMAL | MEMBERSHIP => {
-                let head: &[u8; 24] =
-                    found.meta.try_into().map_err(|_| "entry record without a valid log id")?;
+                let head: &[u8; 24] = found
+                    .meta
+                    .try_into()
+                    .map_err(|_| "entry record without a valid log id")?;
                 let log_id = decode_log_id(head);
                 self.entries.split_off(&log_id.index);
                 let (place, length) = (Some(found.position), found.payload_length);
-                let located = Located { log_id, kind: found.kind, place, length, cached: None };
+                let located = Located {
+                    log_id,
+                    kind: found.kind,
+                    place,
+                    length,
+                    cached: None,
+                };
                 self.entries.insert(log_id.index, located);
                 self.evicted_below = log_id.index + 1;
             }
@@ -126,8 +137,10 @@ impl Index {
                 self.vote = Some(serde_json::from_slice(&bytes).map_err(|e| e.to_string())?);
             }
             TRUNCATE | PURGE => {
-                let head: &[u8; 24] =
-                    found.meta.try_into().map_err(|_| "truncate or purge record without a valid log id")?;
+                let head: &[u8; 24] = found
+                    .meta
+                    .try_into()
+                    .map_err(|_| "truncate or purge record without a valid log id")?;
                 let log_id = decode_log_id(head);
                 if found.kind == TRUNCATE {
                     self.entries.split_off(&log_id.index);
@@ -145,7 +158,9 @@ impl Index {
     /// never evicted.
     fn evict(&mut self) {
         while self.cached_bytes > CACHE_BYTES {
-            let Some((&at, located)) = self.entries.range_mut(self.evicted_below..).next() else { return };
+            let Some((&at, located)) = self.entries.range_mut(self.evicted_below..).next() else {
+                return;
+            };
             if located.place.is_none() {
                 return;
             }
@@ -156,24 +171,40 @@ impl Index {
 
     fn drop_from(&mut self, at: u64) {
         let gone = self.entries.split_off(&at);
-        self.cached_bytes -= gone.values().filter_map(|l| l.cached.as_ref()).map(Bytes::len).sum::<usize>();
+        self.cached_bytes -= gone
+            .values()
+            .filter_map(|l| l.cached.as_ref())
+            .map(Bytes::len)
+            .sum::<usize>();
         self.evicted_below = self.evicted_below.min(at);
     }
 
     fn drop_up_to(&mut self, at: u64) {
         let kept = self.entries.split_off(&(at + 1));
         let gone = std::mem::replace(&mut self.entries, kept);
-        self.cached_bytes -= gone.values().filter_map(|l| l.cached.as_ref()).map(Bytes::len).sum::<usize>();
+        self.cached_bytes -= gone
+            .values()
+            .filter_map(|l| l.cached.as_ref())
+            .map(Bytes::len)
+            .sum::<usize>();
     }
 }
 
 impl LogStore {
     /// Opens the log of member `id` in `folder`.
-    pub fn open(folder: &Path, identity: [u8; 16], id: u64, name: &str) -> Result<Self, LogStoreError> {
+    pub fn open(
+        folder: &Path,
+        identity: [u8; 16],
+        id: u64,
+        name: &str,
+    ) -> Result<Self, LogStoreError> {
         let disk = Arc::new(TimedDisk::new(RealDisk::open(folder)?, "raft-log"));
         let nonce = |_| wmall_runtime::random::bytes();
         let log = Self::open_on(disk, (identity, nonce), (id, name), SEGMENT_BYTES, abort)?;
-        Ok(Self { committed: Some(Arc::new(CommittedMark::open(folder))), ..log })
+        Ok(Self {
+            committed: Some(Arc::new(CommittedMark::open(folder))),
+            ..log
+        })
     }
 
     fn open_on(
@@ -197,11 +228,20 @@ impl LogStore {
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
             // Votes are the only records whose payload is needed during replay.
-            let payload = (found.kind == VOTE).then(|| found.read_payload(&*reader)).transpose();
+            let payload = (found.kind == VOTE)
+                .then(|| found.read_payload(&*reader))
+                .transpose();
             index.replay(&found, payload.map_err(|e| e.to_string())?)
         })?;
         let (journal, index) = (Arc::new(journal), Arc::new(Mutex::new(index)));
-        Ok(Self { id, journal, index, stop, published: None, committed: None })
+        Ok(Self {
+            id,
+            journal,
+            index,
+            stop,
+            published: None,
+            committed: None,
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Index> {
@@ -224,7 +264,10 @@ impl LogStore {
     /// [`super::size_policy::wanted`].
     pub(super) fn wanted(&self, at: Positions, interval: Amount) -> Wanted {
         let index = self.lock();
-        let entries = index.entries.iter().map(|(&at, located)| (at, u64::from(located.length)));
+        let entries = index
+            .entries
+            .iter()
+            .map(|(&at, located)| (at, u64::from(located.length)));
         super::size_policy::wanted(entries, at, interval)
     }
 
@@ -258,7 +301,11 @@ impl LogStore {
 
     fn vote_record(vote: &Vote<u64>) -> Record {
         let payload = super::wire::to_json(vote);
-        Record { kind: VOTE, payload: vec![payload.into()], ..Record::default() }
+        Record {
+            kind: VOTE,
+            payload: vec![payload.into()],
+            ..Record::default()
+        }
     }
 
     fn read_entry(&self, located: &Located) -> io::Result<Entry> {
@@ -270,15 +317,23 @@ impl LogStore {
                 self.journal.read(place.segment, offset, &mut bytes)?;
                 let stored = bytes.split_off(located.length as usize);
                 if wmall_journal::checksum(&bytes).to_le_bytes() != *stored {
-                    let what = format!("entry {} of the Raft log is damaged on disk", located.log_id);
+                    let what = format!(
+                        "entry {} of the Raft log is damaged on disk",
+                        located.log_id
+                    );
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
                 }
                 bytes.into()
             }
-            (None, None) => return Err(io::Error::other("log entry is neither cached nor on disk")),
+            (None, None) => {
+                return Err(io::Error::other("log entry is neither cached nor on disk"));
+            }
         };
         let payload = decode_payload(located.kind, bytes).map_err(io::Error::other)?;
-        Ok(Entry { log_id: located.log_id, payload })
+        Ok(Entry {
+            log_id: located.log_id,
+            payload,
+        })
     }
 }
 
@@ -327,10 +382,14 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: R,
     ) -> Result<Vec<Entry>, StorageError<u64>> {
-        let range: (Bound<u64>, Bound<u64>) = (range.start_bound().cloned(), range.end_bound().cloned());
+        let range: (Bound<u64>, Bound<u64>) =
+            (range.start_bound().cloned(), range.end_bound().cloned());
         let index = self.lock();
-        let entries: io::Result<Vec<Entry>> =
-            index.entries.range(range).map(|(_, located)| self.read_entry(located)).collect();
+        let entries: io::Result<Vec<Entry>> = index
+            .entries
+            .range(range)
+            .map(|(_, located)| self.read_entry(located))
+            .collect();
         entries.map_err(|e| read_error(&e))
     }
 
@@ -359,7 +418,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError<u64>> {
         let index = self.lock();
         let last = index.entries.values().next_back().map(|l| l.log_id);
-        Ok(LogState { last_purged_log_id: index.purged, last_log_id: last.or(index.purged) })
+        Ok(LogState {
+            last_purged_log_id: index.purged,
+            last_log_id: last.or(index.purged),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -380,11 +442,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// that lags after a crash would then serve stale data to linearizable reads.
     async fn read_vote(&mut self) -> Result<Option<Vote<u64>>, StorageError<u64>> {
         let own = |vote: &Vote<u64>| vote.leader_id.voted_for() == Some(self.id);
-        let step_down = |vote: Vote<u64>| Vote { committed: vote.committed && !own(&vote), ..vote };
+        let step_down = |vote: Vote<u64>| Vote {
+            committed: vote.committed && !own(&vote),
+            ..vote
+        };
         Ok(self.lock().vote.map(step_down))
     }
 
-    async fn save_committed(&mut self, committed: Option<LogId<u64>>) -> Result<(), StorageError<u64>> {
+    async fn save_committed(
+        &mut self,
+        committed: Option<LogId<u64>>,
+    ) -> Result<(), StorageError<u64>> {
         if let (Some(mark), Some(id)) = (&self.committed, &committed) {
             mark.write(id);
         }
@@ -394,7 +462,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn read_committed(&mut self) -> Result<Option<LogId<u64>>, StorageError<u64>> {
         let noted = self.committed.as_ref().and_then(|mark| mark.read());
         let index = self.lock();
-        Ok(noted.filter(|id| index.entries.get(&id.index).is_some_and(|entry| entry.log_id == *id)))
+        Ok(noted.filter(|id| {
+            index
+                .entries
+                .get(&id.index)
+                .is_some_and(|entry| entry.log_id == *id)
+        }))
     }
 
     async fn append<I>(
@@ -416,15 +489,29 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 // appends out of order.
                 let gap = |last: &u64| self.published.is_some() && log_id.index != last + 1;
                 if let Some(last) = index.last().filter(gap) {
-                    return Err(write_error(&Gap { last, next: log_id.index }));
+                    return Err(write_error(&Gap {
+                        last,
+                        next: log_id.index,
+                    }));
                 }
                 let meta = encode_log_id(&log_id).to_vec();
                 let length = payload.len() as u32;
                 index.cached_bytes += payload.len();
-                let located = Located { log_id, kind, place: None, length, cached: Some(payload.clone()) };
+                let located = Located {
+                    log_id,
+                    kind,
+                    place: None,
+                    length,
+                    cached: Some(payload.clone()),
+                };
                 index.entries.insert(log_id.index, located);
                 indices.push(log_id);
-                records.push(Record { kind, meta, payload: vec![payload], ..Record::default() });
+                records.push(Record {
+                    kind,
+                    meta,
+                    payload: vec![payload],
+                    ..Record::default()
+                });
             }
         }
         let (shared, stop) = (self.index.clone(), self.stop);
@@ -443,43 +530,70 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 drop(index);
                 callback.log_io_completed(Ok(()));
             }
-            Err(error) => callback.log_io_completed(Err(io::Error::other(stop_if_fenced(error, stop)))),
+            Err(error) => {
+                callback.log_io_completed(Err(io::Error::other(stop_if_fenced(error, stop))))
+            }
         });
         Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId<u64>) -> Result<(), StorageError<u64>> {
         let meta = encode_log_id(&log_id).to_vec();
-        self.write(Record { kind: TRUNCATE, meta, ..Record::default() }).await?;
+        self.write(Record {
+            kind: TRUNCATE,
+            meta,
+            ..Record::default()
+        })
+        .await?;
         self.lock().drop_from(log_id.index);
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId<u64>) -> Result<(), StorageError<u64>> {
         if let Some(published) = &mut self.published {
-            let covered =
-                published.wait_for(|reached| reached.is_none_or(|reached| reached >= log_id.index)).await;
+            let covered = published
+                .wait_for(|reached| reached.is_none_or(|reached| reached >= log_id.index))
+                .await;
             // `None` means that installing a snapshot failed. That also fails the state machine, and the
             // process exits.
-            covered.ok().and_then(|reached| *reached).ok_or_else(|| write_error(&Uncovered(log_id.index)))?;
+            covered
+                .ok()
+                .and_then(|reached| *reached)
+                .ok_or_else(|| write_error(&Uncovered(log_id.index)))?;
         }
         let meta = encode_log_id(&log_id).to_vec();
-        self.write(Record { kind: PURGE, meta, ..Record::default() }).await?;
+        self.write(Record {
+            kind: PURGE,
+            meta,
+            ..Record::default()
+        })
+        .await?;
         let (vote, oldest) = {
             let mut index = self.lock();
             index.drop_up_to(log_id.index);
             index.purged = Some(log_id);
             // An entry that is still being written is in the newest segment, which is never retired.
-            let oldest = index.entries.values().find_map(|l| l.place).map(|p| p.segment);
+            let oldest = index
+                .entries
+                .values()
+                .find_map(|l| l.place)
+                .map(|p| p.segment);
             (index.vote, oldest)
         };
         let newest = self.journal.segments().last().copied().unwrap_or(0);
         let keep_from = oldest.unwrap_or(newest);
-        if self.journal.segments().first().is_some_and(|&first| first < keep_from) {
+        if self
+            .journal
+            .segments()
+            .first()
+            .is_some_and(|&first| first < keep_from)
+        {
             if let Some(vote) = vote {
                 self.write(Self::vote_record(&vote)).await?;
             }
-            self.journal.retire_below(keep_from).map_err(|e| read_error(&e))?;
+            self.journal
+                .retire_below(keep_from)
+                .map_err(|e| read_error(&e))?;
         }
         Ok(())
     }

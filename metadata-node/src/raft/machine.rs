@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
 use openraft::{
-    AnyError, EntryPayload, ErrorSubject, ErrorVerb, LogId, OptionalSend, RaftSnapshotBuilder, Snapshot,
-    SnapshotMeta, StorageError, StorageIOError, StoredMembership,
+    AnyError, EntryPayload, ErrorSubject, ErrorVerb, LogId, OptionalSend, RaftSnapshotBuilder,
+    Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership,
 };
 use tokio::sync::watch;
 use wmall_kv::StoreError;
@@ -36,7 +36,11 @@ impl Machine {
     /// Creates an adapter for `state`.
     pub fn new(state: Arc<State>, snapshots: Arc<SnapshotFolder>) -> Self {
         let map_version = watch::Sender::new(state.map_version());
-        Self { state, snapshots, map_version }
+        Self {
+            state,
+            snapshots,
+            map_version,
+        }
     }
 
     /// Subscribes to cluster map versions. The current version is reported immediately.
@@ -48,7 +52,8 @@ impl Machine {
 
     fn announce_map(&self) {
         let version = self.state.map_version();
-        self.map_version.send_if_modified(|known| std::mem::replace(known, version) != version);
+        self.map_version
+            .send_if_modified(|known| std::mem::replace(known, version) != version);
     }
 }
 
@@ -79,7 +84,10 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         let saved = tokio::task::spawn_blocking(move || snapshots.save(&state)).await;
         let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         let (meta, file) = saved.map_err(|e| failed(ErrorVerb::Write, &e))?;
-        Ok(Snapshot { meta, snapshot: Box::new(tokio::fs::File::from_std(file)) })
+        Ok(Snapshot {
+            meta,
+            snapshot: Box::new(tokio::fs::File::from_std(file)),
+        })
     }
 }
 
@@ -90,7 +98,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
         &mut self,
     ) -> Result<(Option<LogId<u64>>, StoredMembership<u64, Member>), StorageError<u64>> {
         let applied = self.state.applied();
-        Ok((applied.log_id.as_ref().map(to_raft), members_to_raft(applied.membership)))
+        Ok((
+            applied.log_id.as_ref().map(to_raft),
+            members_to_raft(applied.membership),
+        ))
     }
 
     async fn apply<I>(&mut self, entries: I) -> Result<Vec<Bytes>, StorageError<u64>>
@@ -123,9 +134,18 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<tokio::fs::File>, StorageError<u64>> {
+    async fn begin_receiving_snapshot(
+        &mut self,
+    ) -> Result<Box<tokio::fs::File>, StorageError<u64>> {
         let path = self.snapshots.receiving();
-        let options = || File::options().read(true).write(true).create(true).truncate(true).open(path);
+        let options = || {
+            File::options()
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .open(path)
+        };
         let file = options().map_err(|e| failed(ErrorVerb::Write, &e))?;
         Ok(Box::new(tokio::fs::File::from_std(file)))
     }
@@ -136,7 +156,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
         mut snapshot: Box<tokio::fs::File>,
     ) -> Result<(), StorageError<u64>> {
         use tokio::io::AsyncWriteExt;
-        snapshot.flush().await.map_err(|e| failed(ErrorVerb::Write, &e))?;
+        snapshot
+            .flush()
+            .await
+            .map_err(|e| failed(ErrorVerb::Write, &e))?;
         let mut received = snapshot.into_std().await;
         let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
         let folder = snapshots.clone();
@@ -151,14 +174,22 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
         self.announce_map();
         let installed = installed.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
-        installed.map(|_| ()).map_err(|e| failed(ErrorVerb::Write, &e))
+        installed
+            .map(|_| ())
+            .map_err(|e| failed(ErrorVerb::Write, &e))
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError<u64>> {
+    async fn get_current_snapshot(
+        &mut self,
+    ) -> Result<Option<Snapshot<TypeConfig>>, StorageError<u64>> {
         let this = self.clone();
-        let current = tokio::task::spawn_blocking(move || this.snapshots.current(&this.state)).await;
+        let current =
+            tokio::task::spawn_blocking(move || this.snapshots.current(&this.state)).await;
         let current = current.map_err(|_| failed(ErrorVerb::Read, &worker_thread_died()))?;
         let current = current.map_err(|e| failed(ErrorVerb::Read, &e))?;
-        Ok(current.map(|(meta, file)| Snapshot { meta, snapshot: Box::new(tokio::fs::File::from_std(file)) }))
+        Ok(current.map(|(meta, file)| Snapshot {
+            meta,
+            snapshot: Box::new(tokio::fs::File::from_std(file)),
+        }))
     }
 }

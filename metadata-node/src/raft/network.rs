@@ -50,7 +50,11 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, id: u64, node: &Member) -> Peer {
-        let remote = Remote { peers: self.0.clone(), id, member: node.clone() };
+        let remote = Remote {
+            peers: self.0.clone(),
+            id,
+            member: node.clone(),
+        };
         Peer {
             appends: Appends::new(remote.clone()),
             remote,
@@ -82,8 +86,10 @@ impl RaftNetwork<TypeConfig> for Peer {
         &mut self,
         request: InstallSnapshotRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, Member, RaftError<u64, InstallSnapshotError>>>
-    {
+    ) -> Result<
+        InstallSnapshotResponse<u64>,
+        RPCError<u64, Member, RaftError<u64, InstallSnapshotError>>,
+    > {
         let index = request.meta.last_log_id.map_or(0, |id| id.index);
         let snapshots = self.snapshots.clone();
         if request.offset == 0 {
@@ -91,19 +97,43 @@ impl RaftNetwork<TypeConfig> for Peer {
         }
         // A damaged snapshot would stop its receiver. Verifying it last costs nothing while that member is down.
         if request.done {
-            let verifying = tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(index));
-            let verifying = self.remote.peers.replication.track(self.snapshots.reporting(verifying));
+            let verifying =
+                tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(index));
+            let verifying = self
+                .remote
+                .peers
+                .replication
+                .track(self.snapshots.reporting(verifying));
             self.is_sending_damaged |= self.holding_log(index, verifying).await.unwrap_or(true);
         }
         if self.is_sending_damaged {
-            return Err(lost(RpcError::new(ErrorCode::Unreachable, "the snapshot is damaged")));
+            return Err(lost(RpcError::new(
+                ErrorCode::Unreachable,
+                "the snapshot is damaged",
+            )));
         }
-        let InstallSnapshotRequest { vote, meta, offset, data, done } = request;
-        let bytes = codec::encode(&Envelope { head: to_json(&(vote, meta, offset, done)), tail: data });
-        let sending =
-            self.holding_log(index, self.remote.call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT));
+        let InstallSnapshotRequest {
+            vote,
+            meta,
+            offset,
+            data,
+            done,
+        } = request;
+        let bytes = codec::encode(&Envelope {
+            head: to_json(&(vote, meta, offset, done)),
+            tail: data,
+        });
+        let sending = self.holding_log(
+            index,
+            self.remote
+                .call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT),
+        );
         // The transport reports progress only within slow calls, so a part that arrives quickly is reported here.
-        self.remote.peers.replication.track(async { sending.await.inspect(|_| progress::report()) }).await
+        self.remote
+            .peers
+            .replication
+            .track(async { sending.await.inspect(|_| progress::report()) })
+            .await
     }
 
     async fn vote(
@@ -111,7 +141,9 @@ impl RaftNetwork<TypeConfig> for Peer {
         request: VoteRequest<u64>,
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, Member, RaftError<u64>>> {
-        self.remote.call(RaftRequest::Vote(to_json(&request)), option.hard_ttl()).await
+        self.remote
+            .call(RaftRequest::Vote(to_json(&request)), option.hard_ttl())
+            .await
     }
 }
 
@@ -124,14 +156,29 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             let envelope: Envelope<Vec<WireEntry>> = decode(bytes)?;
             let (vote, prev_log_id, leader_commit) = from_json(&envelope.head)?;
             peers.hear(&call, vote)?;
-            let entries = envelope.tail.into_iter().map(from_wire).collect::<Result<_, _>>()?;
-            let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+            let entries = envelope
+                .tail
+                .into_iter()
+                .map(from_wire)
+                .collect::<Result<_, _>>()?;
+            let request = AppendEntriesRequest {
+                vote,
+                prev_log_id,
+                entries,
+                leader_commit,
+            };
             RaftResponse::Append(outcome(append_paced(raft, request).await)?)
         }
         RaftRequest::Snapshot(bytes) => {
             let Envelope { head, tail: data } = decode(bytes)?;
             let (vote, meta, offset, done) = from_json(&head)?;
-            let request = InstallSnapshotRequest { vote, meta, offset, data, done };
+            let request = InstallSnapshotRequest {
+                vote,
+                meta,
+                offset,
+                data,
+                done,
+            };
             RaftResponse::Snapshot(outcome(raft.install_snapshot(request).await)?)
         }
         RaftRequest::Vote(bytes) => {
@@ -139,7 +186,9 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             RaftResponse::Vote(outcome(raft.vote(request).await)?)
         }
         RaftRequest::Hello => RaftResponse::Hello(peers.known(call.from)),
-        RaftRequest::Forward(_) => return Err(malformed("a forwarded call cannot be forwarded again")),
+        RaftRequest::Forward(_) => {
+            return Err(malformed("a forwarded call cannot be forwarded again"));
+        }
     };
     Ok(peers.answer(response))
 }
@@ -158,13 +207,16 @@ async fn append_paced(
     let applied = metrics.wait_for(|now| {
         queued.min(now.last_log_index.unwrap_or(0)) <= index(now.last_applied) + MAX_UNAPPLIED
     });
-    let has_room = request.entries.is_empty() || tokio::time::timeout(MAX_DELAY, applied).await.is_ok();
+    let has_room =
+        request.entries.is_empty() || tokio::time::timeout(MAX_DELAY, applied).await.is_ok();
     if !has_room {
         // The request still serves as a heartbeat, and the leader sends the entries again.
         request.entries.clear();
     }
     Ok(match raft.append_entries(request).await? {
-        AppendEntriesResponse::Success if !has_room => AppendEntriesResponse::PartialSuccess(previous),
+        AppendEntriesResponse::Success if !has_room => {
+            AppendEntriesResponse::PartialSuccess(previous)
+        }
         response => response,
     })
 }

@@ -77,7 +77,9 @@ impl NotAMember {
         let again = "empty the data directory and add the node again under a new id: `wmall metadata-node init \
              --join TOKEN --id ID`, then `wmall meta member add`";
         match self {
-            Self::Stranger { .. } => format!("start the node with `join = true` and a new id; or {again}"),
+            Self::Stranger { .. } => {
+                format!("start the node with `join = true` and a new id; or {again}")
+            }
             _ => format!("remove the member (`wmall meta member rm ID`), {again}"),
         }
     }
@@ -191,10 +193,16 @@ impl Peers {
     }
 
     fn members(&self) -> BTreeMap<u64, Member> {
-        let Some(raft) = self.raft.get() else { return BTreeMap::new() };
+        let Some(raft) = self.raft.get() else {
+            return BTreeMap::new();
+        };
         let metrics = raft.metrics();
         let metrics = metrics.borrow();
-        metrics.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect()
+        metrics
+            .membership_config
+            .nodes()
+            .map(|(id, member)| (*id, member.clone()))
+            .collect()
     }
 
     /// Wraps a message for another member, addressed to the incarnation listed in the membership.
@@ -215,19 +223,29 @@ impl Peers {
     /// Returns the index of the last entry that each member has acknowledged. Empty unless this member is the
     /// leader.
     fn replicated(&self) -> Vec<(u64, u64)> {
-        let Some(raft) = self.raft.get() else { return Vec::new() };
+        let Some(raft) = self.raft.get() else {
+            return Vec::new();
+        };
         let metrics = raft.metrics();
         let metrics = metrics.borrow();
         let matched = metrics.replication.iter().flatten();
-        matched.filter_map(|(id, matched)| Some((*id, matched.as_ref()?.index))).collect()
+        matched
+            .filter_map(|(id, matched)| Some((*id, matched.as_ref()?.index)))
+            .collect()
     }
 
     /// Checks that a response comes from the expected incarnation, records the member's clock, report and
     /// free space, and returns the Raft message.
-    pub(super) fn accept_response(&self, of: &Member, answer: RaftAnswer) -> Result<RaftResponse, RpcError> {
+    pub(super) fn accept_response(
+        &self,
+        of: &Member,
+        answer: RaftAnswer,
+    ) -> Result<RaftResponse, RpcError> {
         if answer.incarnation != of.incarnation {
-            let reason =
-                format!("{} responded with an incarnation that does not match the Raft membership", of.name);
+            let reason = format!(
+                "{} responded with an incarnation that does not match the Raft membership",
+                of.name
+            );
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
         self.clock.hear(&of.name, answer.now_ms);
@@ -243,14 +261,19 @@ impl Peers {
     /// learns that it is invalid.
     pub(crate) fn check_call_incarnations(&self, call: &RaftCall) -> Result<(), RpcError> {
         let stranger = |what: &str| {
-            RpcError::new(ErrorCode::Denied, format!("{what} does not match the Raft membership"))
+            RpcError::new(
+                ErrorCode::Denied,
+                format!("{what} does not match the Raft membership"),
+            )
         };
         if call.to.is_some_and(|to| to != self.born.incarnation) {
             return Err(stranger("the recipient's incarnation"));
         }
         let members = self.members();
         if call.message != RaftRequest::Hello
-            && members.get(&call.from).is_some_and(|known| known.incarnation != call.incarnation)
+            && members
+                .get(&call.from)
+                .is_some_and(|known| known.incarnation != call.incarnation)
         {
             return Err(stranger("the sender's incarnation"));
         }
@@ -264,11 +287,21 @@ impl Peers {
         if self.log.vote().is_some_and(|own| vote < own) {
             return Ok(());
         }
-        let own = call.acknowledged.iter().find(|(id, _)| *id == self.born.id).map(|(_, index)| *index);
+        let own = call
+            .acknowledged
+            .iter()
+            .find(|(id, _)| *id == self.born.id)
+            .map(|(_, index)| *index);
         let leader = (vote.leader_id.term, vote.leader_id.node_id);
-        let heard = call.acknowledged.iter().map(|&(id, index)| (id, Acknowledged { leader, index }));
+        let heard = call
+            .acknowledged
+            .iter()
+            .map(|&(id, index)| (id, Acknowledged { leader, index }));
         let members = self.members();
-        let mut known = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self
+            .acknowledged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         known.extend(heard);
         known.retain(|id, _| members.contains_key(id));
         drop(known);
@@ -276,7 +309,11 @@ impl Peers {
             Some(acknowledged) if acknowledged > self.log.last() => {
                 let name = self.members().get(&call.from).map(|m| m.name.clone());
                 let by = name.unwrap_or_else(|| format!("member {}", call.from));
-                Err(self.stop(NotAMember::RolledBack { last: self.log.last(), acknowledged, by }))
+                Err(self.stop(NotAMember::RolledBack {
+                    last: self.log.last(),
+                    acknowledged,
+                    by,
+                }))
             }
             _ => Ok(()),
         }
@@ -287,15 +324,28 @@ impl Peers {
         // On a follower, the cluster time is extrapolated from the last entry it saw.
         let backup = self.backups.status(self.clock.now_ms());
         let facts = self.endpoint.facts(wmall_runtime::clock::now_ms());
-        let facts = ProcessFacts { changed_settings: live::changed(), ..facts };
-        MemberReport { backup, release: Release::own(), facts }
+        let facts = ProcessFacts {
+            changed_settings: live::changed(),
+            ..facts
+        };
+        MemberReport {
+            backup,
+            release: Release::own(),
+            facts,
+        }
     }
 
     /// Wraps a Raft response with this member's incarnation, clock, free space and status report.
     pub(super) fn answer(&self, message: RaftResponse) -> Response {
         let (incarnation, report) = (self.born.incarnation, self.report());
         let (now_ms, volumes) = (wmall_runtime::clock::now_ms(), self.volumes.own());
-        Response::Raft(RaftAnswer { incarnation, now_ms, volumes, report, message })
+        Response::Raft(RaftAnswer {
+            incarnation,
+            now_ms,
+            volumes,
+            report,
+            message,
+        })
     }
 
     /// Returns what this member knows about its cluster and about member `asking`, or `None` if it has never
@@ -309,10 +359,25 @@ impl Peers {
         let leader = self.vote();
         let replicated = self.replicated().into_iter().find(|(id, _)| *id == asking);
         let replicated = replicated.map(|(_, index)| Acknowledged { leader, index });
-        let heard = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).get(&asking).copied();
-        let members = members.into_iter().map(|(id, member)| (id, member.incarnation)).collect();
-        let led = self.raft.get().is_some_and(|raft| raft.metrics().borrow().current_leader.is_some());
-        Some(KnownCluster { members, acknowledged: replicated.or(heard), led })
+        let heard = self
+            .acknowledged
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&asking)
+            .copied();
+        let members = members
+            .into_iter()
+            .map(|(id, member)| (id, member.incarnation))
+            .collect();
+        let led = self
+            .raft
+            .get()
+            .is_some_and(|raft| raft.metrics().borrow().current_leader.is_some());
+        Some(KnownCluster {
+            members,
+            acknowledged: replicated.or(heard),
+            led,
+        })
     }
 
     /// Checks this member's incarnation and log against what the others know, before it joins Raft. Members
@@ -320,7 +385,9 @@ impl Peers {
     pub(crate) async fn check_self(&self, others: &[(NodeName, Target)]) -> Result<(), NotAMember> {
         let last = self.log.last();
         let voted = self.vote();
-        let is_local = others.iter().all(|(_, target)| target.address.is_loopback());
+        let is_local = others
+            .iter()
+            .all(|(_, target)| target.address.is_loopback());
         let timeout = if is_local { HELLO } else { REMOTE_HELLO };
         for (name, known) in hello_all(&self.endpoint, self.born, others, timeout).await {
             let Some(known) = known.1 else { continue };
@@ -337,7 +404,8 @@ impl Peers {
         level: u32,
         deadline: Duration,
     ) -> Result<Incarnation, RpcError> {
-        let ((incarnation, known), release) = hello(&self.endpoint, self.born, target, deadline).await?;
+        let ((incarnation, known), release) =
+            hello(&self.endpoint, self.born, target, deadline).await?;
         // A new cluster briefly has no feature level.
         if level > 0 {
             release.check(&target.node, level)?;
@@ -373,7 +441,9 @@ fn check_own_state(
 ) -> Result<(), NotAMember> {
     let (id, by) = (born.id, by.to_string());
     match known.members.iter().find(|(member, _)| *member == id) {
-        Some((_, life)) if *life != born.incarnation && known.led => Err(NotAMember::Replaced { id, by }),
+        Some((_, life)) if *life != born.incarnation && known.led => {
+            Err(NotAMember::Replaced { id, by })
+        }
         Some((_, life)) if *life != born.incarnation => {
             tracing::warn!(
                 name: "a_member_without_a_leader_knows_this_one_in_another_life_is_it_of_a_former_cluster",
@@ -385,9 +455,14 @@ fn check_own_state(
         }
         _ => match known.acknowledged {
             // Not a rollback if this member has voted for a later leader, which may have truncated the entry.
-            Some(Acknowledged { leader, index: acknowledged }) if acknowledged > last && voted <= leader => {
-                Err(NotAMember::RolledBack { last, acknowledged, by })
-            }
+            Some(Acknowledged {
+                leader,
+                index: acknowledged,
+            }) if acknowledged > last && voted <= leader => Err(NotAMember::RolledBack {
+                last,
+                acknowledged,
+                by,
+            }),
             _ => Ok(()),
         },
     }
@@ -402,14 +477,31 @@ async fn hello(
     target: &Target,
     deadline: Duration,
 ) -> Result<(Hello, Release), RpcError> {
-    let Born { id: from, incarnation } = own;
+    let Born {
+        id: from,
+        incarnation,
+    } = own;
     let message = RaftRequest::Hello;
-    let call = RaftCall { from, incarnation, to: None, acknowledged: Vec::new(), message };
-    match endpoint.call(target, &MetadataRequest::Raft(call).into(), deadline).await? {
-        Response::Raft(RaftAnswer { incarnation, report, message: RaftResponse::Hello(known), .. }) => {
-            Ok(((incarnation, known), report.release))
-        }
-        _ => Err(RpcError::internal("unexpected response to a `Hello` request")),
+    let call = RaftCall {
+        from,
+        incarnation,
+        to: None,
+        acknowledged: Vec::new(),
+        message,
+    };
+    match endpoint
+        .call(target, &MetadataRequest::Raft(call).into(), deadline)
+        .await?
+    {
+        Response::Raft(RaftAnswer {
+            incarnation,
+            report,
+            message: RaftResponse::Hello(known),
+            ..
+        }) => Ok(((incarnation, known), report.release)),
+        _ => Err(RpcError::internal(
+            "unexpected response to a `Hello` request",
+        )),
     }
 }
 
@@ -440,26 +532,55 @@ mod tests {
 
     #[test]
     fn recreated_or_rolled_back_directory_is_rejected() {
-        let born = Born { id: 2, incarnation: Incarnation([2; 16]) };
+        let born = Born {
+            id: 2,
+            incarnation: Incarnation([2; 16]),
+        };
         let known = |life: u8, index: Option<u64>| KnownCluster {
             members: vec![(1, Incarnation([1; 16])), (2, Incarnation([life; 16]))],
-            acknowledged: index.map(|index| Acknowledged { leader: (5, 1), index }),
+            acknowledged: index.map(|index| Acknowledged {
+                leader: (5, 1),
+                index,
+            }),
             led: true,
         };
-        let judge_as = |voted, known: &KnownCluster| check_own_state(born, (10, voted), known, "metadata-1");
+        let judge_as =
+            |voted, known: &KnownCluster| check_own_state(born, (10, voted), known, "metadata-1");
         let judge = |known: &KnownCluster| judge_as((5, 1), known);
         let by = || "metadata-1".to_string();
         assert_eq!(judge(&known(2, None)), Ok(()));
         assert_eq!(judge(&known(2, Some(10))), Ok(()));
-        assert_eq!(judge(&known(9, Some(10))), Err(NotAMember::Replaced { id: 2, by: by() }));
-        let rolled_back = NotAMember::RolledBack { last: 10, acknowledged: 11, by: by() };
+        assert_eq!(
+            judge(&known(9, Some(10))),
+            Err(NotAMember::Replaced { id: 2, by: by() })
+        );
+        let rolled_back = NotAMember::RolledBack {
+            last: 10,
+            acknowledged: 11,
+            by: by(),
+        };
         assert_eq!(judge(&known(2, Some(11))), Err(rolled_back.clone()));
-        assert_eq!(judge_as((4, 3), &known(2, Some(11))), Err(rolled_back), "it forgot its vote as well");
-        assert_eq!(judge_as((6, 1), &known(2, Some(11))), Ok(()), "a later leader has had it taken back");
-        let leftover = KnownCluster { led: false, ..known(9, Some(99)) };
+        assert_eq!(
+            judge_as((4, 3), &known(2, Some(11))),
+            Err(rolled_back),
+            "it forgot its vote as well"
+        );
+        assert_eq!(
+            judge_as((6, 1), &known(2, Some(11))),
+            Ok(()),
+            "a later leader has had it taken back"
+        );
+        let leftover = KnownCluster {
+            led: false,
+            ..known(9, Some(99))
+        };
         assert_eq!(judge(&leftover), Ok(()), "of a former life of the cluster");
         // The member was removed or has not been added yet.
-        let without = KnownCluster { members: vec![], acknowledged: None, led: true };
+        let without = KnownCluster {
+            members: vec![],
+            acknowledged: None,
+            led: true,
+        };
         assert_eq!(judge(&without), Ok(()));
     }
 }

@@ -11,17 +11,31 @@ pub(crate) fn to_state(id: &LogId<u64>) -> wmall_state::LogId {
 
 /// Converts a state machine log id to openraft's type.
 pub(crate) fn to_raft(id: &wmall_state::LogId) -> LogId<u64> {
-    LogId::new(CommittedLeaderId::new(id.leader_id.term, id.leader_id.node_id), id.index)
+    LogId::new(
+        CommittedLeaderId::new(id.leader_id.term, id.leader_id.node_id),
+        id.index,
+    )
 }
 
 /// Converts an openraft membership to the state machine's type.
 pub(crate) fn members_to_state(membership: &Membership<u64, Member>) -> wmall_state::Membership {
-    let nodes = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
-    wmall_state::Membership { configs: membership.get_joint_config().clone(), nodes }
+    let nodes = membership
+        .nodes()
+        .map(|(id, member)| (*id, member.clone()))
+        .collect();
+    wmall_state::Membership {
+        configs: membership.get_joint_config().clone(),
+        nodes,
+    }
 }
 
 /// Converts the state machine's stored membership to openraft's type.
-pub(crate) fn members_to_raft(stored: wmall_state::StoredMembership) -> StoredMembership<u64, Member> {
+pub(crate) fn members_to_raft(
+    stored: wmall_state::StoredMembership,
+) -> StoredMembership<u64, Member> {
     let wmall_state::Membership { configs, nodes } = stored.membership;
-    StoredMembership::new(stored.log_id.as_ref().map(to_raft), Membership::new(configs, nodes))
+    StoredMembership::new(
+        stored.log_id.as_ref().map(to_raft),
+        Membership::new(configs, nodes),
+    )
 }

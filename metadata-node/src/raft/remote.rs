@@ -27,7 +27,11 @@ pub(crate) struct Remote {
 impl Remote {
     /// Returns whether the member is connected, and at another site.
     pub(super) fn is_distant(&self) -> bool {
-        !self.peers.endpoint().allowance(&target(&self.member)).is_zero()
+        !self
+            .peers
+            .endpoint()
+            .allowance(&target(&self.member))
+            .is_zero()
     }
 
     /// Sends an append, which fails after `timeout` without progress.
@@ -43,14 +47,23 @@ impl Remote {
             );
             return Err(lost(aside));
         }
-        let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
+        let AppendEntriesRequest {
+            vote,
+            prev_log_id,
+            entries,
+            leader_commit,
+        } = request;
         let head = to_json(&(vote, prev_log_id, leader_commit));
         let tail: Vec<WireEntry> = entries.iter().map(to_wire).collect();
         let bytes = codec::encode(&Envelope { head, tail });
         self.call(RaftRequest::Append(bytes), timeout).await
     }
 
-    pub(super) async fn call<T, E>(&self, request: RaftRequest, timeout: Duration) -> Result<T, CallError<E>>
+    pub(super) async fn call<T, E>(
+        &self,
+        request: RaftRequest,
+        timeout: Duration,
+    ) -> Result<T, CallError<E>>
     where
         T: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
@@ -58,13 +71,22 @@ impl Remote {
         let no_name = || RpcError::internal("the member's name is invalid");
         let target = target(&self.member).ok_or_else(no_name).map_err(lost)?;
         let call = MetadataRequest::Raft(self.peers.address(&self.member, request)).into();
-        let answer = self.peers.replication.track(self.peers.endpoint().call(&target, &call, timeout)).await;
+        let answer = self
+            .peers
+            .replication
+            .track(self.peers.endpoint().call(&target, &call, timeout))
+            .await;
         let message = match answer.map_err(lost)? {
-            Response::Raft(answer) => self.peers.accept_response(&self.member, answer).map_err(lost)?,
+            Response::Raft(answer) => self
+                .peers
+                .accept_response(&self.member, answer)
+                .map_err(lost)?,
             _ => return Err(lost(malformed("unexpected response type".to_string()))),
         };
         let bytes = match message {
-            RaftResponse::Append(bytes) | RaftResponse::Vote(bytes) | RaftResponse::Snapshot(bytes) => bytes,
+            RaftResponse::Append(bytes)
+            | RaftResponse::Vote(bytes)
+            | RaftResponse::Snapshot(bytes) => bytes,
             RaftResponse::Hello(_) => return Err(lost(malformed("unexpected `Hello` response"))),
         };
         let outcome: Result<T, RaftError<u64, E>> = from_json(&bytes).map_err(lost)?;
@@ -75,7 +97,9 @@ impl Remote {
 pub(super) fn lost<E: std::error::Error>(error: RpcError) -> CallError<E> {
     match error.code {
         // openraft backs off from a peer that is reported as unreachable.
-        ErrorCode::Unreachable | ErrorCode::Denied => RPCError::Unreachable(Unreachable::new(&error)),
+        ErrorCode::Unreachable | ErrorCode::Denied => {
+            RPCError::Unreachable(Unreachable::new(&error))
+        }
         _ => RPCError::Network(NetworkError::new(&error)),
     }
 }

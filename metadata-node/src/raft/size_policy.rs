@@ -10,7 +10,10 @@ const PER_ENTRY: u64 = 8 << 10;
 /// Bounds the log's index, which takes about 200 bytes of memory per entry.
 const MAX_ENTRIES: u64 = 1_000_000;
 /// The log that is kept before a snapshot, so that slightly lagging members can catch up from it.
-pub(super) const TAIL: Amount = Amount { entries: 2_000, bytes: 64 << 20 };
+pub(super) const TAIL: Amount = Amount {
+    entries: 2_000,
+    bytes: 64 << 20,
+};
 /// The log of this many earlier snapshots is kept for a member that is catching up.
 const HELD_INTERVALS: u64 = 3;
 
@@ -35,7 +38,8 @@ impl Amount {
     }
 
     fn exceeds(self, limit: Self, times: u64) -> bool {
-        self.entries > limit.entries.saturating_mul(times) || self.bytes > limit.bytes.saturating_mul(times)
+        self.entries > limit.entries.saturating_mul(times)
+            || self.bytes > limit.bytes.saturating_mul(times)
     }
 }
 
@@ -71,13 +75,17 @@ pub(super) fn wanted(
             continue;
         }
         kept.add(length);
-        let is_held = at.held.is_some_and(|held| index >= held) && !kept.exceeds(interval, HELD_INTERVALS);
+        let is_held =
+            at.held.is_some_and(|held| index >= held) && !kept.exceeds(interval, HELD_INTERVALS);
         if kept.exceeds(TAIL, 1) && !is_held {
             purge = Some(index);
             break;
         }
     }
-    Wanted { snapshot: uncovered.exceeds(interval, 1), purge }
+    Wanted {
+        snapshot: uncovered.exceeds(interval, 1),
+        purge,
+    }
 }
 
 #[cfg(test)]
@@ -86,14 +94,24 @@ mod tests {
 
     fn of(length: u64, covered: u64, applied: u64, held: Option<u64>) -> (bool, Option<u64>) {
         let entries = (1..=applied + 5).map(|index| (index, length));
-        let Wanted { snapshot, purge } =
-            wanted(entries, Positions { covered, applied, held }, Amount::interval(5000, 0));
+        let Wanted { snapshot, purge } = wanted(
+            entries,
+            Positions {
+                covered,
+                applied,
+                held,
+            },
+            Amount::interval(5000, 0),
+        );
         (snapshot, purge)
     }
 
     #[test]
     fn entries_or_bytes_make_a_snapshot_due_and_bound_the_tail() {
-        assert_eq!([of(1, 0, 5000, None), of(1, 0, 5001, None)], [(false, None), (true, None)]);
+        assert_eq!(
+            [of(1, 0, 5000, None), of(1, 0, 5001, None)],
+            [(false, None), (true, None)]
+        );
         assert_eq!(of(1, 5000, 5001, None), (false, Some(3000)));
         assert_eq!(of(4 << 20, 20, 85, None), (true, Some(4)));
     }

@@ -108,7 +108,11 @@ impl SnapshotFolder {
             building: Mutex::default(),
             processed: AtomicU64::new(0),
         };
-        let reached = opened.list()?.iter().filter_map(|path| index_of(path)).max();
+        let reached = opened
+            .list()?
+            .iter()
+            .filter_map(|path| index_of(path))
+            .max();
         opened.published.send_replace(Some(reached.unwrap_or(0)));
         Ok(opened)
     }
@@ -153,7 +157,9 @@ impl SnapshotFolder {
     /// Verifies the snapshot at a log index. If it is damaged, sets it aside and returns true.
     pub(super) fn discard_if_damaged(&self, index: u64) -> bool {
         let path = self.folder.join(file_name(index));
-        let Err(error @ SnapshotError::Damaged { .. }) = self.check(&path) else { return false };
+        let Err(error @ SnapshotError::Damaged { .. }) = self.check(&path) else {
+            return false;
+        };
         let is_set_aside = fs::rename(path, self.folder.join(DAMAGED)).is_ok();
         tracing::error!(name: "snapshot_damaged", %error, is_set_aside, "replacing a damaged snapshot");
         true
@@ -165,20 +171,39 @@ impl SnapshotFolder {
         // Taking a snapshot here stops the applying of entries, so a damaged one stands in until its replacement is ready.
         let opened = [&file_name(index), DAMAGED].into_iter().find_map(|name| {
             let file = File::open(self.folder.join(name)).ok()?;
-            Some((self.read_meta(&file).filter(|meta| meta.snapshot_id == file_name(index))?, file))
+            Some((
+                self.read_meta(&file)
+                    .filter(|meta| meta.snapshot_id == file_name(index))?,
+                file,
+            ))
         });
-        if opened.is_some() || index == 0 { Ok(opened) } else { self.save(state).map(Some) }
+        if opened.is_some() || index == 0 {
+            Ok(opened)
+        } else {
+            self.save(state).map(Some)
+        }
     }
 
     /// Reads a snapshot's Raft metadata from its end, if it has the header of this cluster.
     fn read_meta(&self, file: &File) -> Option<Meta> {
         let mut head = [0; 28];
-        file.read_exact_at(&mut head, 0).ok().filter(|()| head[..] == self.header())?;
+        file.read_exact_at(&mut head, 0)
+            .ok()
+            .filter(|()| head[..] == self.header())?;
         let end = file.metadata().ok()?.len().checked_sub(32)?;
         let mut trailer = vec![0; end.min(TRAILER) as usize];
-        file.read_exact_at(&mut trailer, end.saturating_sub(TRAILER)).ok()?;
-        let marker = |at: usize| [END.to_le_bytes(), ((trailer.len() - at) as u32).to_le_bytes()].concat();
-        let start = (8..trailer.len()).rev().find(|&at| trailer[at - 8..at] == marker(at))?;
+        file.read_exact_at(&mut trailer, end.saturating_sub(TRAILER))
+            .ok()?;
+        let marker = |at: usize| {
+            [
+                END.to_le_bytes(),
+                ((trailer.len() - at) as u32).to_le_bytes(),
+            ]
+            .concat()
+        };
+        let start = (8..trailer.len())
+            .rev()
+            .find(|&at| trailer[at - 8..at] == marker(at))?;
         serde_json::from_slice(&trailer[start..]).ok()
     }
 
@@ -188,9 +213,13 @@ impl SnapshotFolder {
 
     fn has_valid_hash(&self, mut file: &File) -> io::Result<bool> {
         let mut hasher = blake3::Hasher::new();
-        self.copy(file.take(file.metadata()?.len().saturating_sub(32)), |bytes| hasher.write_all(bytes))?;
+        self.copy(
+            file.take(file.metadata()?.len().saturating_sub(32)),
+            |bytes| hasher.write_all(bytes),
+        )?;
         let mut stored = [0; 32];
-        file.read_exact(&mut stored).map(|()| hasher.finalize() == stored)
+        file.read_exact(&mut stored)
+            .map(|()| hasher.finalize() == stored)
     }
 
     /// Returns the directory's path.
@@ -201,7 +230,8 @@ impl SnapshotFolder {
     /// Returns a path for a temporary export file. A file left behind by a crash is removed at the next
     /// start.
     pub fn exporting(&self, random: [u8; 8]) -> PathBuf {
-        self.folder.join(format!("export-{}.new", wmall_proto::ids::to_hex(&random)))
+        self.folder
+            .join(format!("export-{}.new", wmall_proto::ids::to_hex(&random)))
     }
 
     /// Writes a consistent snapshot of the state and publishes it in the directory.
@@ -221,7 +251,10 @@ impl SnapshotFolder {
         let file = File::create(path)?;
         let mut out = BufWriter::with_capacity(
             BUFFER,
-            Hashing { inner: Syncing::new(file), hasher: blake3::Hasher::new() },
+            Hashing {
+                inner: Syncing::new(file),
+                hasher: blake3::Hasher::new(),
+            },
         );
         out.write_all(&self.header())?;
         let applied = state
@@ -246,7 +279,10 @@ impl SnapshotFolder {
         let head = super::wire::to_json(&meta);
         out.write_all(&(head.len() as u32).to_le_bytes())?;
         out.write_all(&head)?;
-        let Hashing { inner: mut out, hasher } = out.into_inner().map_err(io::IntoInnerError::into_error)?;
+        let Hashing {
+            inner: mut out,
+            hasher,
+        } = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         out.write_all(hasher.finalize().as_bytes())?;
         out.file.sync_all()?;
         Ok(meta)
@@ -275,7 +311,8 @@ impl SnapshotFolder {
         fs::rename(temporary, &path)?;
         File::open(&self.folder)?.sync_all()?;
         let index = index_of(&path).unwrap_or(0);
-        self.published.send_modify(|reached| *reached = reached.map(|reached| reached.max(index)));
+        self.published
+            .send_modify(|reached| *reached = reached.map(|reached| reached.max(index)));
         for old in self.list()?.iter().rev().skip(KEEP) {
             fs::remove_file(old)?;
         }
@@ -316,7 +353,9 @@ impl SnapshotFolder {
         let mut reader = BufReader::new(File::open(path)?);
         skip_head(&mut reader)?;
         let pairs = std::iter::from_fn(|| match read_pair(&mut reader) {
-            Ok(pair) => pair.inspect(|pair| self.count(wmall_kv::length(pair))).map(Ok),
+            Ok(pair) => pair
+                .inspect(|pair| self.count(wmall_kv::length(pair)))
+                .map(Ok),
             Err(error) => Some(Err(StoreError(error.to_string()))),
         });
         state.load(pairs)?;
@@ -334,7 +373,9 @@ impl SnapshotFolder {
         // Parsing the pairs is slower, but finds the cause.
         let (cluster, meta) = read_through(path, |_, _| Ok(()))?;
         if cluster != self.cluster {
-            return Err(SnapshotError::WrongCluster { path: path.display().to_string() });
+            return Err(SnapshotError::WrongCluster {
+                path: path.display().to_string(),
+            });
         }
         Ok(meta)
     }
@@ -372,7 +413,10 @@ fn read_through(
     let shown = || path.display().to_string();
     let damaged = |why| SnapshotError::Damaged { path: shown(), why };
     let file = BufReader::new(File::open(path)?);
-    let mut reader = Hashing { inner: file, hasher: blake3::Hasher::new() };
+    let mut reader = Hashing {
+        inner: file,
+        hasher: blake3::Hasher::new(),
+    };
     let head = skip_head(&mut reader).map_err(|_| damaged("the file is truncated"))?;
     if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
         return Err(SnapshotError::Format1 { path: shown() });
@@ -391,11 +435,15 @@ fn read_through(
     let head = read_field(&mut reader, length).map_err(|_| damaged("the file is truncated"))?;
     let expected = reader.hasher.finalize();
     let mut stored = [0u8; 32];
-    reader.inner.read_exact(&mut stored).map_err(|_| damaged("the file is truncated"))?;
+    reader
+        .inner
+        .read_exact(&mut stored)
+        .map_err(|_| damaged("the file is truncated"))?;
     if stored != *expected.as_bytes() {
         return Err(damaged("its hash does not match"));
     }
-    let meta = serde_json::from_slice(&head).map_err(|_| damaged("its Raft metadata is malformed"))?;
+    let meta =
+        serde_json::from_slice(&head).map_err(|_| damaged("its Raft metadata is malformed"))?;
     Ok((cluster, meta))
 }
 
@@ -426,7 +474,11 @@ fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     }
     let mut bytes = Vec::with_capacity(BUFFER.min(length as usize));
     reader.take(u64::from(length)).read_to_end(&mut bytes)?;
-    if bytes.len() as u32 == length { Ok(bytes) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    if bytes.len() as u32 == length {
+        Ok(bytes)
+    } else {
+        Err(io::ErrorKind::UnexpectedEof.into())
+    }
 }
 
 fn read_pair(reader: &mut impl Read) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {

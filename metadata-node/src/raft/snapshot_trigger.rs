@@ -36,9 +36,10 @@ pub(crate) async fn trigger_snapshots(
             tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(at.covered));
         }
         let size = snapshots.size(at.covered);
-        let is_lost =
-            size.is_none() && at.covered > 0 || log.purged().is_some_and(|purged| purged.index > at.covered);
-        let Wanted { snapshot, purge } = log.wanted(at, Amount::interval(min_entries, size.unwrap_or(0)));
+        let is_lost = size.is_none() && at.covered > 0
+            || log.purged().is_some_and(|purged| purged.index > at.covered);
+        let Wanted { snapshot, purge } =
+            log.wanted(at, Amount::interval(min_entries, size.unwrap_or(0)));
         // Each trigger is a no-op while the previous one is in progress. An error means that Raft has
         // stopped, which is reported elsewhere.
         if (snapshot || is_lost) && raft.trigger().snapshot().await.is_err() {
@@ -58,6 +59,12 @@ fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> Positions {
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
     let matched = |member| matched_index(&metrics, member).unwrap_or(0);
     let applied = index(metrics.last_applied);
-    let held = snapshots.transfers.held(applied.saturating_sub(TAIL.entries / 10), matched);
-    Positions { covered: index(metrics.snapshot), applied, held }
+    let held = snapshots
+        .transfers
+        .held(applied.saturating_sub(TAIL.entries / 10), matched);
+    Positions {
+        covered: index(metrics.snapshot),
+        applied,
+        held,
+    }
 }

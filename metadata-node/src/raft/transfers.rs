@@ -61,7 +61,10 @@ pub(super) async fn ticking<T>(work: impl Future<Output = T>, mut tick: impl FnM
 }
 
 /// Runs `work`, and reports progress to its caller whenever `position` has advanced.
-pub(super) async fn reporting_advance<T>(work: impl Future<Output = T>, position: impl Fn() -> u64) -> T {
+pub(super) async fn reporting_advance<T>(
+    work: impl Future<Output = T>,
+    position: impl Fn() -> u64,
+) -> T {
     let mut seen = position();
     ticking(work, move || {
         let now = position();

@@ -42,7 +42,10 @@ pub(super) fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RpcError
 }
 
 pub(super) fn malformed(error: impl std::fmt::Display) -> RpcError {
-    RpcError::new(ErrorCode::BadRequest, format!("malformed Raft message: {error}"))
+    RpcError::new(
+        ErrorCode::BadRequest,
+        format!("malformed Raft message: {error}"),
+    )
 }
 
 /// Encodes a log id as term, node id and index, each 8 bytes little-endian.
@@ -82,12 +85,19 @@ pub(super) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload<Type
 
 pub(super) fn to_wire(entry: &Entry) -> WireEntry {
     let (kind, payload) = encode_payload(&entry.payload);
-    WireEntry { head: encode_log_id(&entry.log_id), kind, payload: payload.to_vec() }
+    WireEntry {
+        head: encode_log_id(&entry.log_id),
+        kind,
+        payload: payload.to_vec(),
+    }
 }
 
 pub(super) fn from_wire(entry: WireEntry) -> Result<Entry, RpcError> {
     let payload = decode_payload(entry.kind, entry.payload.into())?;
-    Ok(Entry { log_id: decode_log_id(&entry.head), payload })
+    Ok(Entry {
+        log_id: decode_log_id(&entry.head),
+        payload,
+    })
 }
 
 pub(super) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, RpcError> {

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_manifest::{Stripe, begins_block};
 use wmall_proto::feed::PoolChunk;
-use wmall_proto::rpc::{DataRequest, ListRequest, MetadataRequest, PiecePage, ReadRequest, Response};
+use wmall_proto::rpc::{
+    DataRequest, ListRequest, MetadataRequest, PiecePage, ReadRequest, Response,
+};
 use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError, Topology};
 use wmall_transport::progress;
 use wmall_transport::{Endpoint, Target, collect};
@@ -18,8 +20,16 @@ pub(super) type Addresses = BTreeMap<NodeName, Address>;
 /// Returns the call target for a node, preferring the operator's address in `seeds` over the one in the map.
 pub(super) fn target_of(map: &Topology, node: &NodeName, seeds: &Addresses) -> Target {
     let known = map.nodes.get(node).map(|n| &n.address);
-    let address = seeds.get(node).or(known).cloned().unwrap_or(Address::from(([0, 0, 0, 0], 0)));
-    Target { role: Role::Data, node: node.clone(), address }
+    let address = seeds
+        .get(node)
+        .or(known)
+        .cloned()
+        .unwrap_or(Address::from(([0, 0, 0, 0], 0)));
+    Target {
+        role: Role::Data,
+        node: node.clone(),
+        address,
+    }
 }
 
 /// Fetches the data nodes' saved cluster maps, starting with `seeds` and continuing with the nodes that each
@@ -34,8 +44,19 @@ pub(super) async fn all_maps(
     let mut last = RpcError::new(ErrorCode::NotFound, "no data node returned a map");
     while let Some((node, address)) = waiting.pop_first() {
         asked.insert(node.clone());
-        let target = Target { role: Role::Data, node: node.clone(), address };
-        match endpoint.call(&target, &MetadataRequest::GetTopology { known: 0 }.into(), TIMEOUT).await {
+        let target = Target {
+            role: Role::Data,
+            node: node.clone(),
+            address,
+        };
+        match endpoint
+            .call(
+                &target,
+                &MetadataRequest::GetTopology { known: 0 }.into(),
+                TIMEOUT,
+            )
+            .await
+        {
             Ok(Response::Topology(reply)) => {
                 let map = match reply.topology.map(|map| map.decode()).transpose() {
                     Ok(Some(map)) => map,
@@ -58,7 +79,11 @@ pub(super) async fn all_maps(
             Err(error) => last = error,
         }
     }
-    if told.is_empty() { Err(RebuildError::NoMap(last)) } else { Ok(told) }
+    if told.is_empty() {
+        Err(RebuildError::NoMap(last))
+    } else {
+        Ok(told)
+    }
 }
 
 /// Adds the pieces on a node's disks to `found` and returns the number listed. Pieces on a disk whose
@@ -71,7 +96,12 @@ pub(super) async fn list(
 ) -> Result<u64, RpcError> {
     let (mut count, mut disk, mut after) = (0, 0, None);
     loop {
-        let PiecePage { incarnation, pieces, next, disks } = list_page(endpoint, target, disk, after).await?;
+        let PiecePage {
+            incarnation,
+            pieces,
+            next,
+            disks,
+        } = list_page(endpoint, target, disk, after).await?;
         if let Some(info) = map.disks.values().find(|d| d.incarnation == incarnation) {
             found.add(info.id, &pieces).map_err(RpcError::internal)?;
         }
@@ -113,7 +143,13 @@ pub(super) async fn read_blocks(
 ) -> Result<(), RebuildError> {
     for found in inventory.chunks()? {
         let found = found?;
-        let Some(table) = map.pools.get(&found.key.pool).filter(|_| found.may_be_block()) else { continue };
+        let Some(table) = map
+            .pools
+            .get(&found.key.pool)
+            .filter(|_| found.may_be_block())
+        else {
+            continue;
+        };
         let read = if table.pool.scheme.is_striped() {
             gather(endpoint, map, seeds, &found).await
         } else {
@@ -127,10 +163,17 @@ pub(super) async fn read_blocks(
 }
 
 /// Reads a replicated chunk from the first node that has an intact copy.
-async fn copy(endpoint: &Endpoint, map: &Topology, seeds: &Addresses, found: &FoundChunk) -> Option<Vec<u8>> {
+async fn copy(
+    endpoint: &Endpoint,
+    map: &Topology,
+    seeds: &Addresses,
+    found: &FoundChunk,
+) -> Option<Vec<u8>> {
     let PoolChunk { pool, chunk } = found.key;
     for &(disk, _) in &found.pieces {
-        let Some(node) = map.node_of(disk) else { continue };
+        let Some(node) = map.node_of(disk) else {
+            continue;
+        };
         let target = target_of(map, &node.name, seeds);
         match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, None).await {
             Ok(bytes) if ChunkId::of(&bytes) == chunk => return Some(bytes),
@@ -163,9 +206,19 @@ async fn gather(
     let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
     for (slot, disk) in found.pieces.iter().map(|(disk, piece)| (piece.slot, *disk)) {
         let there = shards.get(usize::from(slot)).is_none_or(Option::is_some);
-        let Some(node) = map.node_of(disk).filter(|_| !there) else { continue };
+        let Some(node) = map.node_of(disk).filter(|_| !there) else {
+            continue;
+        };
         let target = target_of(map, &node.name, seeds);
-        match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, Some(slot)).await {
+        match read_piece(
+            endpoint,
+            &target,
+            PoolChunk { pool, chunk },
+            disk,
+            Some(slot),
+        )
+        .await
+        {
             Ok(bytes) if digests.contains(&(slot, *blake3::hash(&bytes).as_bytes())) => {
                 shards[usize::from(slot)] = Some(bytes);
             }
@@ -206,14 +259,29 @@ async fn read_piece(
     disk: DiskId,
     slot: Option<u8>,
 ) -> Result<Vec<u8>, RpcError> {
-    let request = ReadRequest { pool, chunk, disk: Some(disk), slot, offset: 0, length: u32::MAX };
-    let mut reply = endpoint.ask(target, &DataRequest::ReadPiece(request).into(), TIMEOUT).await?;
+    let request = ReadRequest {
+        pool,
+        chunk,
+        disk: Some(disk),
+        slot,
+        offset: 0,
+        length: u32::MAX,
+    };
+    let mut reply = endpoint
+        .ask(target, &DataRequest::ReadPiece(request).into(), TIMEOUT)
+        .await?;
     let Response::Piece { length, .. } = reply.response else {
         return Err(RpcError::internal("unexpected response type"));
     };
     let reading = collect(&mut reply.body, length as usize, |_| ());
     let late = |_| {
-        RpcError::new(ErrorCode::Timeout, format!("timed out while reading a piece from {}", target.node))
+        RpcError::new(
+            ErrorCode::Timeout,
+            format!("timed out while reading a piece from {}", target.node),
+        )
     };
-    Ok(progress::timeout(TIMEOUT, reading).await.map_err(late)??.concat())
+    Ok(progress::timeout(TIMEOUT, reading)
+        .await
+        .map_err(late)??
+        .concat())
 }

@@ -36,8 +36,13 @@ pub enum RebuildError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("cannot use {path}")]
-    Folder { path: String, source: std::io::Error },
-    #[error("no reachable data node has a cluster map; specify more data nodes with --data. Last error: {0}")]
+    Folder {
+        path: String,
+        source: std::io::Error,
+    },
+    #[error(
+        "no reachable data node has a cluster map; specify more data nodes with --data. Last error: {0}"
+    )]
     NoMap(RpcError),
     #[error(
         "cannot list the pieces on {nodes} (last error: {last}); start these nodes, or give their current \

@@ -34,7 +34,9 @@ pub(super) struct FoundChunk {
 
 impl FoundChunk {
     pub(super) fn length(&self) -> Option<u32> {
-        self.pieces.last().map(|(_, piece)| piece.shard.map_or(piece.length, |shard| shard.chunk_length))
+        self.pieces
+            .last()
+            .map(|(_, piece)| piece.shard.map_or(piece.length, |shard| shard.chunk_length))
     }
 
     pub(super) fn is_committed(&self) -> bool {
@@ -43,12 +45,17 @@ impl FoundChunk {
 
     pub(super) fn is_readable(&self, map: &Topology) -> bool {
         let slots = BTreeSet::from_iter(self.pieces.iter().map(|(_, piece)| piece.slot));
-        map.pools.get(&self.key.pool).is_some_and(|table| slots.len() >= table.pool.scheme.needed())
+        map.pools
+            .get(&self.key.pool)
+            .is_some_and(|table| slots.len() >= table.pool.scheme.needed())
     }
 
     /// Only a replica or the first shard shows whether a chunk is a manifest block.
     pub(super) fn may_be_block(&self) -> bool {
-        let is_unknown = self.pieces.iter().all(|(_, piece)| piece.shard.is_some() && piece.slot != 0);
+        let is_unknown = self
+            .pieces
+            .iter()
+            .all(|(_, piece)| piece.shard.is_some() && piece.slot != 0);
         self.pieces.iter().any(|(_, piece)| piece.block)
             || is_unknown && self.length().is_some_and(may_be_block)
     }
@@ -64,7 +71,10 @@ impl FoundChunk {
     }
 
     pub(super) fn digests(&self) -> Vec<(u8, PieceDigest)> {
-        self.pieces.iter().filter_map(|(_, piece)| Some((piece.slot, piece.shard?.digest))).collect()
+        self.pieces
+            .iter()
+            .filter_map(|(_, piece)| Some((piece.slot, piece.shard?.digest)))
+            .collect()
     }
 }
 
@@ -77,7 +87,10 @@ impl Inventory {
 
     pub(super) fn add(&self, disk: DiskId, pieces: &[HeldPiece]) -> Result<(), StoreError> {
         let pair = |piece: &HeldPiece| {
-            ([key(PIECES, piece.key), codec::encode(&disk)].concat(), Some(codec::encode(&(disk, piece))))
+            (
+                [key(PIECES, piece.key), codec::encode(&disk)].concat(),
+                Some(codec::encode(&(disk, piece))),
+            )
         };
         self.0.apply(&pieces.iter().map(pair).collect())
     }
@@ -86,32 +99,46 @@ impl Inventory {
         let pairs = self.0.scan(&key(PIECES, chunk), None, usize::MAX)?;
         Ok(FoundChunk {
             key: chunk,
-            pieces: pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?,
+            pieces: pairs
+                .iter()
+                .map(|(_, value)| decode(value))
+                .collect::<Result<_, _>>()?,
         })
     }
 
     pub(super) fn chunks(
         &self,
     ) -> Result<impl Iterator<Item = Result<FoundChunk, StoreError>> + use<>, StoreError> {
-        let mut all =
-            self.0.freeze(&[PIECES])?.map(|pair| decode::<(DiskId, HeldPiece)>(&pair?.1)).peekable();
+        let mut all = self
+            .0
+            .freeze(&[PIECES])?
+            .map(|pair| decode::<(DiskId, HeldPiece)>(&pair?.1))
+            .peekable();
         Ok(std::iter::from_fn(move || {
             Some(all.next()?.map(|first| {
                 let key = first.1.key;
                 let rest = std::iter::from_fn(|| {
-                    all.next_if(|next| next.as_ref().is_ok_and(|(_, piece)| piece.key == key))?.ok()
+                    all.next_if(|next| next.as_ref().is_ok_and(|(_, piece)| piece.key == key))?
+                        .ok()
                 });
-                FoundChunk { key, pieces: [first].into_iter().chain(rest).collect() }
+                FoundChunk {
+                    key,
+                    pieces: [first].into_iter().chain(rest).collect(),
+                }
             }))
         }))
     }
 
     pub(super) fn add_block(&self, chunk: PoolChunk, bytes: Vec<u8>) -> Result<(), StoreError> {
-        self.0.apply(&Changes::from([(key(BLOCKS, chunk), Some(bytes))]))
+        self.0
+            .apply(&Changes::from([(key(BLOCKS, chunk), Some(bytes))]))
     }
 
     pub(super) fn block(&self, chunk: PoolChunk) -> Result<Option<Block>, StoreError> {
-        Ok(self.0.get(&key(BLOCKS, chunk))?.and_then(|bytes| Block::decode(&bytes)))
+        Ok(self
+            .0
+            .get(&key(BLOCKS, chunk))?
+            .and_then(|bytes| Block::decode(&bytes)))
     }
 
     pub(super) fn blocks(
@@ -121,7 +148,8 @@ impl Inventory {
     }
 
     pub(super) fn mark_named(&self, chunk: PoolChunk) -> Result<(), StoreError> {
-        self.0.apply(&Changes::from([(key(NAMED, chunk), Some(Vec::new()))]))
+        self.0
+            .apply(&Changes::from([(key(NAMED, chunk), Some(Vec::new()))]))
     }
 
     pub(super) fn is_named(&self, chunk: PoolChunk) -> Result<bool, StoreError> {

@@ -26,7 +26,10 @@ impl WriteError {
     pub(super) fn at(self, out: &Path) -> RebuildError {
         match self {
             Self::Store(error) => error.into(),
-            Self::List(source) => RebuildError::Folder { path: out.display().to_string(), source },
+            Self::List(source) => RebuildError::Folder {
+                path: out.display().to_string(),
+                source,
+            },
         }
     }
 }
@@ -71,12 +74,17 @@ impl Writer<'_> {
             return Ok(());
         }
         for found in chunks {
-            self.holders.insert((pool, found.key.chunk), found.holders(self.map));
+            self.holders
+                .insert((pool, found.key.chunk), found.holders(self.map));
             self.shards.insert((pool, found.key.chunk), found.digests());
         }
         let pins = !has_moved || self.expiring.contains(&id);
         if pins {
-            let name = self.map.pools.get(&pool).map_or("-", |t| t.pool.name.as_str());
+            let name = self
+                .map
+                .pools
+                .get(&pool)
+                .map_or("-", |t| t.pool.name.as_str());
             writeln!(self.list, "{id} {name} {} {how}", manifest.size())?;
         }
         let file = FoundFile { pool, manifest };
@@ -92,7 +100,11 @@ impl Writer<'_> {
         } else {
             self.files.push(file);
         }
-        if self.holders.len() >= BATCH { self.flush() } else { Ok(()) }
+        if self.holders.len() >= BATCH {
+            self.flush()
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns those of a file's pools that no longer have all of its chunks.
@@ -100,7 +112,11 @@ impl Writer<'_> {
         let mut left = Vec::new();
         for pool in self.state.pools_of(file)? {
             for found in chunks {
-                if !self.found.chunk(PoolChunk { pool, ..found.key })?.is_readable(self.map) {
+                if !self
+                    .found
+                    .chunk(PoolChunk { pool, ..found.key })?
+                    .is_readable(self.map)
+                {
                     left.push(pool);
                     break;
                 }
@@ -110,11 +126,18 @@ impl Writer<'_> {
     }
 
     fn is_known_elsewhere(&self, pool: PoolId, file: &FileId) -> Result<bool, StoreError> {
-        self.state.pools_of(file).map(|pools| !pools.is_empty() && !pools.contains(&pool))
+        self.state
+            .pools_of(file)
+            .map(|pools| !pools.is_empty() && !pools.contains(&pool))
     }
 
     pub(super) fn flush(&mut self) -> Result<(), WriteError> {
-        self.state.adopt_files(&std::mem::take(&mut self.files), self.map, &self.holders, &self.shards)?;
+        self.state.adopt_files(
+            &std::mem::take(&mut self.files),
+            self.map,
+            &self.holders,
+            &self.shards,
+        )?;
         self.holders.clear();
         self.shards.clear();
         Ok(())
@@ -131,15 +154,21 @@ impl Writer<'_> {
 
     fn add_manifest(&mut self, root: PoolChunk, report: &mut Rebuilt) -> Result<(), WriteError> {
         let pool = root.pool;
-        let key = |chunk: &ChunkId| PoolChunk { pool, chunk: *chunk };
+        let key = |chunk: &ChunkId| PoolChunk {
+            pool,
+            chunk: *chunk,
+        };
         let made = match self.found.block(root)? {
             Some(Block::Part(_)) => return Ok(()),
-            block => block.map(|block| Manifest::from_root(&block, |id| self.found.block(key(id)).ok()?)),
+            block => block
+                .map(|block| Manifest::from_root(&block, |id| self.found.block(key(id)).ok()?)),
         };
         let manifest = match made {
             // User data that only looks like a root block.
             Some(Err(_)) => return Ok(()),
-            Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root.chunk) => manifest,
+            Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root.chunk) => {
+                manifest
+            }
             Some(Ok(_)) | None => {
                 report.incomplete.push(root.chunk);
                 return Ok(());
@@ -170,7 +199,9 @@ impl Writer<'_> {
         }
         report.chunks_without_piece += missing;
         report.files_by_manifest += 1;
-        chunks.iter().try_for_each(|found| self.found.mark_named(found.key))?;
+        chunks
+            .iter()
+            .try_for_each(|found| self.found.mark_named(found.key))?;
         self.add(pool, manifest, &chunks, "manifest")
     }
 
@@ -186,8 +217,14 @@ impl Writer<'_> {
                 report.unknown_pool += 1;
                 continue;
             }
-            let size = if length <= DEFAULT_CHUNK_SIZE { DEFAULT_CHUNK_SIZE } else { MAX_CHUNK_SIZE };
-            let Ok(manifest) = Manifest::new(u64::from(length), size, vec![chunk]) else { continue };
+            let size = if length <= DEFAULT_CHUNK_SIZE {
+                DEFAULT_CHUNK_SIZE
+            } else {
+                MAX_CHUNK_SIZE
+            };
+            let Ok(manifest) = Manifest::new(u64::from(length), size, vec![chunk]) else {
+                continue;
+            };
             if self.is_known_elsewhere(pool, &manifest.id())? {
                 self.add(pool, manifest, &[found], "chunk")?;
                 continue;
@@ -208,7 +245,12 @@ impl Writer<'_> {
             report.files_by_chunk += 1;
             let certain = found.is_committed();
             report.uncertain += u64::from(!certain);
-            self.add(pool, manifest, &[found], if certain { "chunk" } else { "uncertain" })?;
+            self.add(
+                pool,
+                manifest,
+                &[found],
+                if certain { "chunk" } else { "uncertain" },
+            )?;
         }
         Ok(self.state.adopt_derived(&derived)?)
     }

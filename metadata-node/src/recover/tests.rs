@@ -23,17 +23,33 @@ fn name(i: u64) -> NodeName {
 /// Returns the configuration of member 1 of 3, with its data directory under `folder`.
 fn config_in(folder: &Path) -> Config {
     let address = |i: u64| Address::from(([127, 0, 0, 1], i as u16));
-    let members = (1..=3).map(|id| MemberEntry { id, name: name(id), address: address(id) }).collect();
+    let members = (1..=3)
+        .map(|id| MemberEntry {
+            id,
+            name: name(id),
+            address: address(id),
+        })
+        .collect();
     let (data, identity) = (folder.join("data"), folder.join("identity"));
     let raw = RawConfig::new(name(1), ([127, 0, 0, 1], 1).into(), members);
-    RawConfig { data_dir: data, identity_dir: identity, ..raw }.validate().unwrap()
+    RawConfig {
+        data_dir: data,
+        identity_dir: identity,
+        ..raw
+    }
+    .validate()
+    .unwrap()
 }
 
 /// Builds a membership with the given voters.
 fn voters(ids: &[u64]) -> openraft::Membership<u64, Member> {
     let member = |id: u64| {
         let address = Address::from(([127, 0, 0, 1], 100 + id as u16));
-        Member { name: name(id).to_string(), address, ..Member::default() }
+        Member {
+            name: name(id).to_string(),
+            address,
+            ..Member::default()
+        }
     };
     let members: BTreeMap<u64, Member> = ids.iter().map(|&id| (id, member(id))).collect();
     openraft::Membership::new(vec![ids.iter().copied().collect()], members)
@@ -52,12 +68,27 @@ fn user(index: u64) -> NodeName {
 /// Builds a log whose first entry is a membership with the given voters. Each later entry creates a user.
 fn entries(first: &[u64]) -> Vec<openraft::Entry<TypeConfig>> {
     let make = |index: u64| {
-        let command = Command::SetScopes(User { name: user(index), scopes: vec!["b:read".parse().unwrap()] });
-        let items = vec![Envelope { request: None, by: None, command }];
-        EntryPayload::Normal(codec::encode(&Batch { now_ms: index, items }).into())
+        let command = Command::SetScopes(User {
+            name: user(index),
+            scopes: vec!["b:read".parse().unwrap()],
+        });
+        let items = vec![Envelope {
+            request: None,
+            by: None,
+            command,
+        }];
+        EntryPayload::Normal(
+            codec::encode(&Batch {
+                now_ms: index,
+                items,
+            })
+            .into(),
+        )
     };
     let first = entry(0, EntryPayload::Membership(voters(first)));
-    std::iter::once(first).chain((1..=LAST).map(|index| entry(index, make(index)))).collect()
+    std::iter::once(first)
+        .chain((1..=LAST).map(|index| entry(index, make(index))))
+        .collect()
 }
 
 /// Initialises an empty data directory.
@@ -75,7 +106,10 @@ async fn make(config: &Config, entries: Vec<openraft::Entry<TypeConfig>>, applie
     let snapshots = SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap();
     let state = std::sync::Arc::new(view::open(folder, &log, &snapshots).unwrap());
     let mut machine = Machine::new(state.clone(), std::sync::Arc::new(snapshots));
-    machine.apply(entries.into_iter().take(applied).collect::<Vec<_>>()).await.unwrap();
+    machine
+        .apply(entries.into_iter().take(applied).collect::<Vec<_>>())
+        .await
+        .unwrap();
     state.flush();
 }
 
@@ -86,7 +120,11 @@ async fn open(config: &Config) -> Result<Survivor, SurvivorError> {
 /// Asserts that exactly the users from entries up to `last` exist.
 fn assert_users_up_to(state: &State, last: u64) {
     for index in 1..=LAST {
-        assert_eq!(!state.scopes(&user(index)).unwrap().is_empty(), index <= last, "entry {index}");
+        assert_eq!(
+            !state.scopes(&user(index)).unwrap().is_empty(),
+            index <= last,
+            "entry {index}"
+        );
     }
 }
 
@@ -94,7 +132,11 @@ fn assert_users_up_to(state: &State, last: u64) {
 async fn assert_recovered(config: &Config) {
     let folder = &config.raw.data_dir;
     let mut log = LogStore::open(&folder.join("raft"), CLUSTER, config.id, "metadata-1").unwrap();
-    assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new(5, 1)), "above every term of before");
+    assert_eq!(
+        log.read_vote().await.unwrap(),
+        Some(Vote::new(5, 1)),
+        "above every term of before"
+    );
     assert_eq!(log.purged().map(|id| id.index), Some(LAST));
     let snapshots = SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap();
     let state = view::open(folder, &log, &snapshots).unwrap();
@@ -103,7 +145,11 @@ async fn assert_recovered(config: &Config) {
     let membership = applied.membership.membership;
     assert_eq!(membership.configs, [BTreeSet::from([1])]);
     let members: Vec<(u64, Member)> = membership.nodes.into_iter().collect();
-    assert_eq!((members.len(), &members[0].1.address), (1, &config.address), "where it listens now");
+    assert_eq!(
+        (members.len(), &members[0].1.address),
+        (1, &config.address),
+        "where it listens now"
+    );
     let (_, counters) = state.counters();
     assert!(counters.deletion_held && counters.feed_epoch == NO_EPOCH);
     assert_users_up_to(&state, LAST);
@@ -116,16 +162,32 @@ async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
     make(&config, entries(&[1, 2, 3]), 4).await;
     let survivor = open(&config).await.unwrap();
     let standing = survivor.standing().clone();
-    let told = (standing.applied, standing.last, standing.past_applied, standing.last_term, standing.term);
+    let told = (
+        standing.applied,
+        standing.last,
+        standing.past_applied,
+        standing.last_term,
+        standing.term,
+    );
     assert_eq!(told, (3, LAST, LAST - 3, 2, 4));
     assert_eq!(
-        standing.members.iter().map(|m| (m.id, m.voter)).collect::<Vec<_>>(),
+        standing
+            .members
+            .iter()
+            .map(|m| (m.id, m.voter))
+            .collect::<Vec<_>>(),
         [(1, true), (2, true), (3, true)]
     );
     // While the directory is open, it is locked against a node and against a second survivor.
-    assert!(matches!(open(&config).await, Err(SurvivorError::Folder(FolderError::Locked(_)))));
+    assert!(matches!(
+        open(&config).await,
+        Err(SurvivorError::Folder(FolderError::Locked(_)))
+    ));
     let recovered = survivor.recover().await.unwrap();
-    assert_eq!((&recovered.standing, recovered.snapshot.index), (&standing, LAST));
+    assert_eq!(
+        (&recovered.standing, recovered.snapshot.index),
+        (&standing, LAST)
+    );
     assert_eq!(recovered.snapshot.audit.troubles, Vec::<String>::new());
     assert_recovered(&config).await;
     // A lost state database is rebuilt from the snapshot that recovery wrote.
@@ -157,7 +219,13 @@ async fn a_snapshot_of_a_stopped_member_has_all_of_its_log_and_changes_nothing()
     left.sort();
     assert_eq!(left, ["data", "saved.snap"]);
     let survivor = open(&config).await.unwrap();
-    assert_eq!((survivor.standing().applied, survivor.standing().past_applied), (1, LAST - 1));
+    assert_eq!(
+        (
+            survivor.standing().applied,
+            survivor.standing().past_applied
+        ),
+        (1, LAST - 1)
+    );
     assert_users_up_to(&survivor.state, 1);
 }
 
@@ -198,24 +266,39 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
 async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
-    assert!(matches!(open(&config).await, Err(SurvivorError::NotInitialised(_))));
+    assert!(matches!(
+        open(&config).await,
+        Err(SurvivorError::NotInitialised(_))
+    ));
     found(&config);
-    assert!(matches!(open(&config).await, Err(SurvivorError::NeverTookPart(_))));
+    assert!(matches!(
+        open(&config).await,
+        Err(SurvivorError::NeverTookPart(_))
+    ));
     let lock = FolderLock::acquire(&config.raw.data_dir).unwrap();
-    assert!(matches!(open(&config).await, Err(SurvivorError::Folder(FolderError::Locked(_)))));
+    assert!(matches!(
+        open(&config).await,
+        Err(SurvivorError::Folder(FolderError::Locked(_)))
+    ));
     drop(lock);
     // The member's own log shows that it was removed.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[2, 3, 4]), 4).await;
     let stranger = open(&config).await.unwrap();
-    assert!(matches!(stranger.recover().await, Err(RecoverError::NotAMember { id: 1, .. })));
+    assert!(matches!(
+        stranger.recover().await,
+        Err(RecoverError::NotAMember { id: 1, .. })
+    ));
     assert!(!folder.path().join("data.recovering").exists());
     // The first entries of the log are missing, and no snapshot covers them.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[1, 2, 3]).split_off(5), 0).await;
-    assert!(matches!(open(&config).await, Err(SurvivorError::Hole { entry: 0 })));
+    assert!(matches!(
+        open(&config).await,
+        Err(SurvivorError::Hole { entry: 0 })
+    ));
 }
 
 /// As in openraft, the last membership in the log applies even if it may be uncommitted.
@@ -234,5 +317,8 @@ async fn the_last_membership_in_the_log_counts() {
     let mut all = entries(&[1, 2, 3]);
     all[LAST as usize] = entry(LAST, EntryPayload::Membership(voters(&[1])));
     make(&config, all, 4).await;
-    assert!(matches!(open(&config).await.unwrap().may_recover(), Err(RecoverError::Alone(_))));
+    assert!(matches!(
+        open(&config).await.unwrap().may_recover(),
+        Err(RecoverError::Alone(_))
+    ));
 }

@@ -27,7 +27,13 @@ impl Service {
             .map_err(|error| RpcError::new(ErrorCode::BadRequest, error.to_string()))?;
         match (request.kind(), &mut request) {
             // Wait first, so that the rights are as current as the data.
-            (_, MetadataRequest::Read { linearizable: wait @ true, .. }) => {
+            (
+                _,
+                MetadataRequest::Read {
+                    linearizable: wait @ true,
+                    ..
+                },
+            ) => {
                 self.reads.wait().await?;
                 *wait = false;
             }
@@ -40,10 +46,27 @@ impl Service {
                 return Err(RpcError::new(ErrorCode::Denied, reason));
             }
         }
-        let peer = Peer { role: Role::Client, ..gateway };
-        let Some(id) = key else { return Ok((Caller { peer, via: Via::Anonymous }, request)) };
+        let peer = Peer {
+            role: Role::Client,
+            ..gateway
+        };
+        let Some(id) = key else {
+            return Ok((
+                Caller {
+                    peer,
+                    via: Via::Anonymous,
+                },
+                request,
+            ));
+        };
         let KeyGrant { user, scopes, .. } = self.key_grant(&id, ErrorCode::Denied)?;
-        Ok((Caller { peer: Peer { node: user, ..peer }, via: Via::Key(id, scopes) }, request))
+        Ok((
+            Caller {
+                peer: Peer { node: user, ..peer },
+                via: Via::Key(id, scopes),
+            },
+            request,
+        ))
     }
 
     /// Records a gateway's report, or that it has shut down.
@@ -56,7 +79,9 @@ impl Service {
         self.state.check_gateways()?;
         let known = self.state.gateways().map_err(|e| store_failed(&e))?;
         if known.contains(name) != report.is_some() {
-            self.proposer.propose(None, Command::SetGateway(name.clone(), report.is_some())).await?;
+            self.proposer
+                .propose(None, Command::SetGateway(name.clone(), report.is_some()))
+                .await?;
         }
         if let Some(report) = report {
             self.status.gateways.record(name, report, &known);
@@ -64,7 +89,11 @@ impl Service {
         Ok(Response::Done)
     }
 
-    pub(super) fn record_traffic(&self, name: &NodeName, traffic: Traffic) -> Result<Response, RpcError> {
+    pub(super) fn record_traffic(
+        &self,
+        name: &NodeName,
+        traffic: Traffic,
+    ) -> Result<Response, RpcError> {
         self.must_lead()?;
         self.status.gateways.record_traffic(name, traffic);
         Ok(Response::Done)
@@ -72,22 +101,33 @@ impl Service {
 
     pub(super) fn gateways(&self) -> Result<Response, RpcError> {
         self.must_lead()?;
-        self.status.gateways().map(Response::Gateways).map_err(|e| store_failed(&e))
+        self.status
+            .gateways()
+            .map(Response::Gateways)
+            .map_err(|e| store_failed(&e))
     }
 
     pub(super) async fn look_up_key(&self, id: &KeyId) -> Result<Response, RpcError> {
         self.reads.wait().await?;
         let grant = self.key_grant(id, ErrorCode::NotFound)?;
-        Ok(match self.state.imported_key(id).map_err(|e| store_failed(&e))? {
-            Some(imported) => Response::ImportedKey(grant, imported),
-            None => Response::Key(grant),
-        })
+        Ok(
+            match self.state.imported_key(id).map_err(|e| store_failed(&e))? {
+                Some(imported) => Response::ImportedKey(grant, imported),
+                None => Response::Key(grant),
+            },
+        )
     }
 
     fn key_grant(&self, id: &KeyId, code: ErrorCode) -> Result<KeyGrant, RpcError> {
-        let grant = self.state.key_grant(id, self.clock.now_ms()).map_err(|e| store_failed(&e))?;
+        let grant = self
+            .state
+            .key_grant(id, self.clock.now_ms())
+            .map_err(|e| store_failed(&e))?;
         grant.ok_or_else(|| {
-            RpcError::new(code, format!("access key {id} is unknown, expired, revoked or on hold"))
+            RpcError::new(
+                code,
+                format!("access key {id} is unknown, expired, revoked or on hold"),
+            )
         })
     }
 
@@ -105,7 +145,9 @@ impl Service {
         caller @ Caller { peer, via }: &Caller,
         request: &MetadataRequest,
     ) -> Result<(), RpcError> {
-        let Err(denied) = authorize(peer.role, request, || self.scopes(caller)) else { return Ok(()) };
+        let Err(denied) = authorize(peer.role, request, || self.scopes(caller)) else {
+            return Ok(());
+        };
         // A gateway sends these queries only for a file that its caller has found by name, or for its own use. The handler
         // checks the buckets of a file.
         let is_follow_up = matches!(
@@ -119,9 +161,13 @@ impl Service {
             }
         );
         match via {
-            Via::Key(..) | Via::Anonymous if is_follow_up || self.has_right(caller, request)? => Ok(()),
+            Via::Key(..) | Via::Anonymous if is_follow_up || self.has_right(caller, request)? => {
+                Ok(())
+            }
             Via::Anonymous => Err(denied),
-            Via::Certificate | Via::Key(..) => Err(self.record_denial(peer, request.kind(), denied)),
+            Via::Certificate | Via::Key(..) => {
+                Err(self.record_denial(peer, request.kind(), denied))
+            }
         }
     }
 }

@@ -17,15 +17,21 @@ impl Service {
         command: MemberCommand,
     ) -> Result<Response, RpcError> {
         let act = match &command {
-            MemberCommand::Add { id, name, address } => format!("meta member add {name}={address} --id {id}"),
+            MemberCommand::Add { id, name, address } => {
+                format!("meta member add {name}={address} --id {id}")
+            }
             MemberCommand::Remove { id } => format!("meta member rm {id}"),
             MemberCommand::SetAddress(member) => format!("meta member set-address {member}"),
         };
         // A member may set its own address. Every other change requires an operator.
         let is_member = by.role == Role::Metadata;
-        let own = is_member && matches!(&command, MemberCommand::SetAddress(m) if m.name == by.name);
+        let own =
+            is_member && matches!(&command, MemberCommand::SetAddress(m) if m.name == by.name);
         if is_member && !own {
-            return Err(RpcError::new(ErrorCode::Denied, "a metadata node may only change its own address"));
+            return Err(RpcError::new(
+                ErrorCode::Denied,
+                "a metadata node may only change its own address",
+            ));
         }
         if let MemberCommand::SetAddress(member) = &command {
             self.reads.wait().await?;
@@ -39,7 +45,9 @@ impl Service {
         // Write the audit entry first, because the change may remove the leader. A member's own announcement
         // is retried until it succeeds, so it is only logged, not audited.
         if !own {
-            self.proposer.propose_act(None, by, Command::Note { act }).await?;
+            self.proposer
+                .propose_act(None, by, Command::Note { act })
+                .await?;
         }
         self.members.change(command).await
     }
@@ -51,7 +59,10 @@ impl Service {
         command: UserCommand,
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
-        if let UserCommand::CreateToken { role, .. } | UserCommand::Revoke { role: Some(role), .. } = &command
+        if let UserCommand::CreateToken { role, .. }
+        | UserCommand::Revoke {
+            role: Some(role), ..
+        } = &command
         {
             self.state.check_role(*role)?;
         }
@@ -72,25 +83,57 @@ impl Service {
             }
         };
         let command = match command {
-            UserCommand::CreatePool { name, scheme, pg_bits } => {
+            UserCommand::CreatePool {
+                name,
+                scheme,
+                pg_bits,
+            } => {
                 return self.create_pool(request, by, name, scheme, pg_bits).await;
             }
-            UserCommand::CreateToken { id, role, name, scopes, ttl_ms, wait_for_layout } => {
+            UserCommand::CreateToken {
+                id,
+                role,
+                name,
+                scopes,
+                ttl_ms,
+                wait_for_layout,
+            } => {
                 let expires_ms = self.clock.now_ms().saturating_add(ttl_ms);
                 let created_by = Some(by.clone());
                 let used = None;
-                let token =
-                    TokenRecord { id, role, name, scopes, expires_ms, created_by, wait_for_layout, used };
+                let token = TokenRecord {
+                    id,
+                    role,
+                    name,
+                    scopes,
+                    expires_ms,
+                    created_by,
+                    wait_for_layout,
+                    used,
+                };
                 check_token(&token, ttl_ms)?;
                 Command::CreateToken(token)
             }
-            UserCommand::CreateKey { id, secret, user, scopes, ttl_ms } => {
-                Command::CreateKey(new_key(id, user, scopes, ttl_ms), secret)
-            }
-            UserCommand::ImportKey { key, user, scopes, ttl_ms } => {
+            UserCommand::CreateKey {
+                id,
+                secret,
+                user,
+                scopes,
+                ttl_ms,
+            } => Command::CreateKey(new_key(id, user, scopes, ttl_ms), secret),
+            UserCommand::ImportKey {
+                key,
+                user,
+                scopes,
+                ttl_ms,
+            } => {
                 self.state.check_lifecycle().and_then(|()| key.check())?;
                 let unused = Secret(wmall_runtime::random::bytes());
-                Command::ImportKey(new_key(KeyId::of_name(&key.name), user, scopes, ttl_ms), unused, key)
+                Command::ImportKey(
+                    new_key(KeyId::of_name(&key.name), user, scopes, ttl_ms),
+                    unused,
+                    key,
+                )
             }
             UserCommand::Upkeep(mut command) => {
                 // No other reader of the bucket can report for this mirror.
@@ -102,7 +145,9 @@ impl Service {
                     wmall_proto::codec::encode(&command).len(),
                     MAX_UPKEEP_BYTES,
                 )?;
-                self.state.check_lifecycle().map(|()| Command::Upkeep(command))?
+                self.state
+                    .check_lifecycle()
+                    .map(|()| Command::Upkeep(command))?
             }
             UserCommand::Configure(bucket, setting) => {
                 if wmall_proto::codec::encode(&setting).len() > MAX_SETTING_BYTES {
@@ -111,22 +156,42 @@ impl Service {
                         format!("a setting is limited to {MAX_SETTING_BYTES} bytes"),
                     ));
                 }
-                self.state.check_versions().map(|()| Command::Configure(bucket, setting))?
+                self.state
+                    .check_versions()
+                    .map(|()| Command::Configure(bucket, setting))?
             }
-            UserCommand::SetGrants(is_enforced) => {
-                self.state.check_grants().map(|()| Command::SetGrants(is_enforced))?
-            }
-            UserCommand::AllowAccess => self.state.check_guarded_restores().map(|()| Command::AllowAccess)?,
+            UserCommand::SetGrants(is_enforced) => self
+                .state
+                .check_grants()
+                .map(|()| Command::SetGrants(is_enforced))?,
+            UserCommand::AllowAccess => self
+                .state
+                .check_guarded_restores()
+                .map(|()| Command::AllowAccess)?,
             UserCommand::RemoveKey(id) => Command::RemoveKey(id),
-            UserCommand::SetKeyring { bucket, replaces, keyring } => self
+            UserCommand::SetKeyring {
+                bucket,
+                replaces,
+                keyring,
+            } => self
                 .state
                 .check_keyring(&keyring)
-                .map(|()| Command::SetKeyring { bucket, replaces, keyring })?,
+                .map(|()| Command::SetKeyring {
+                    bucket,
+                    replaces,
+                    keyring,
+                })?,
             UserCommand::SetPublic(name, public) => Command::SetPublic(name, public),
             UserCommand::DropToken(id) => Command::DropToken(id),
-            UserCommand::Revoke { name, role } => Command::Revoke { name, role, by: Some(by.clone()) },
+            UserCommand::Revoke { name, role } => Command::Revoke {
+                name,
+                role,
+                by: Some(by.clone()),
+            },
             UserCommand::SetScopes(user) => Command::SetScopes(user),
-            UserCommand::CreateBucket { name, pool, rules } => Command::CreateBucket { name, pool, rules },
+            UserCommand::CreateBucket { name, pool, rules } => {
+                Command::CreateBucket { name, pool, rules }
+            }
             UserCommand::RemoveBucket { name, purge } => Command::RemoveBucket { name, purge },
             UserCommand::ChangeBucket { name, change } => Command::ChangeBucket { name, change },
             UserCommand::AllowDeletion { force } => self.allow_deletion(force).await?,
@@ -154,13 +219,19 @@ fn check_token(token: &TokenRecord, ttl_ms: u64) -> Result<(), RpcError> {
         );
     }
     if token.name.is_none() && !matches!(token.role, Role::Data | Role::Metadata) {
-        return refused(ErrorCode::BadRequest, "a token for a user or an operator must specify a name");
+        return refused(
+            ErrorCode::BadRequest,
+            "a token for a user or an operator must specify a name",
+        );
     }
     if token.scopes.len() > MAX_SCOPES {
         return refused(ErrorCode::OutOfBounds, "a user can have at most 256 scopes");
     }
     if !is_user && !token.scopes.is_empty() {
-        return refused(ErrorCode::BadRequest, "only client and validator tokens can have scopes");
+        return refused(
+            ErrorCode::BadRequest,
+            "only client and validator tokens can have scopes",
+        );
     }
     Ok(())
 }

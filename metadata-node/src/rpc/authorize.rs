@@ -6,7 +6,9 @@
 
 use wmall_proto::grade::GradesOf;
 use wmall_proto::identity::{Access, Scope};
-use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query, UpkeepCommand, UserCommand};
+use wmall_proto::rpc::{
+    CommitRequest, MetadataRequest, NameCommand, Query, UpkeepCommand, UserCommand,
+};
 use wmall_proto::sharing::Document;
 use wmall_proto::{BucketName, ErrorCode, Role, RpcError};
 
@@ -35,7 +37,9 @@ pub(crate) fn authorize(
     }
     let need = need_of(request);
     let hint = match need {
-        Need::Viewer | Need::Operator => "ask an operator, or use such a configuration with --config",
+        Need::Viewer | Need::Operator => {
+            "ask an operator, or use such a configuration with --config"
+        }
         _ => "an operator can grant scopes: `wmall user set NAME SCOPE…`",
     };
     let (allowed, what) = match need {
@@ -52,8 +56,14 @@ pub(crate) fn authorize(
             format!("a scope such as BUCKET:{}", access.as_str()),
         ),
         Need::Bucket(bucket, access) => {
-            let wanted = Scope { bucket: bucket.cloned(), access };
-            (scopes()?.iter().any(|s| s.allows(bucket, access)), format!("the scope {wanted}"))
+            let wanted = Scope {
+                bucket: bucket.cloned(),
+                access,
+            };
+            (
+                scopes()?.iter().any(|s| s.allows(bucket, access)),
+                format!("the scope {wanted}"),
+            )
         }
     };
     if allowed {
@@ -154,9 +164,11 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Keyring(bucket)
         | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
         Query::Buckets { .. } => Need::Bucket(None, Access::Read),
-        Query::Tokens | Query::GatewayTokens | Query::Keys(_) | Query::Users { .. } | Query::Audit { .. } => {
-            Need::Operator
-        }
+        Query::Tokens
+        | Query::GatewayTokens
+        | Query::Keys(_)
+        | Query::Users { .. }
+        | Query::Audit { .. } => Need::Operator,
     }
 }
 
@@ -171,7 +183,14 @@ fn of_name(command: &NameCommand) -> Need<'_> {
         NameCommand::Version(version, _) => Some(&version.bucket),
         NameCommand::Unpin { .. } | NameCommand::Repin(_) => None,
     };
-    Need::Bucket(bucket, if command.is_for_good() { Access::Admin } else { Access::Write })
+    Need::Bucket(
+        bucket,
+        if command.is_for_good() {
+            Access::Admin
+        } else {
+            Access::Write
+        },
+    )
 }
 
 fn of_command(command: &UserCommand) -> Need<'_> {
@@ -186,7 +205,9 @@ fn of_command(command: &UserCommand) -> Need<'_> {
             | UpkeepCommand::RemoveRule(name, _)
             | UpkeepCommand::ReportMirror(name, _, None),
         ) => Need::Bucket(Some(name), Access::Admin),
-        UserCommand::Upkeep(UpkeepCommand::ReportMirror(name, ..)) => Need::Bucket(Some(name), Access::Read),
+        UserCommand::Upkeep(UpkeepCommand::ReportMirror(name, ..)) => {
+            Need::Bucket(Some(name), Access::Read)
+        }
         UserCommand::CreateBucket { .. } => Need::Bucket(None, Access::Admin),
         UserCommand::CreatePool { .. }
         | UserCommand::AllowDeletion { .. }
@@ -216,15 +237,22 @@ mod tests {
     }
 
     fn read(query: Query) -> MetadataRequest {
-        MetadataRequest::Read { linearizable: true, query }
+        MetadataRequest::Read {
+            linearizable: true,
+            query,
+        }
     }
 
     #[test]
     fn each_act_takes_a_scope_of_its_own_bucket() {
         let (bucket, name) = ("b".parse::<BucketName>().unwrap(), "n".parse().unwrap());
         let request = RequestId([0; 16]);
-        let list =
-            read(Query::Objects { bucket: bucket.clone(), prefix: String::new(), after: None, limit: 1 });
+        let list = read(Query::Objects {
+            bucket: bucket.clone(),
+            prefix: String::new(),
+            after: None,
+            limit: 1,
+        });
         let remove = |purge| MetadataRequest::Name {
             request,
             command: NameCommand::Remove {
@@ -237,38 +265,97 @@ mod tests {
         use wmall_proto::ObjectName;
         let unpin = MetadataRequest::Name {
             request,
-            command: NameCommand::Unpin { file: FileId([0; 32]), purge: false },
+            command: NameCommand::Unpin {
+                file: FileId([0; 32]),
+                purge: false,
+            },
         };
-        let by_id = read(Query::File { id: FileId([0; 32]), first: 0 });
+        let by_id = read(Query::File {
+            id: FileId([0; 32]),
+            first: 0,
+        });
         let drop = MetadataRequest::Administer {
             request,
-            command: UserCommand::RemoveBucket { name: bucket.clone(), purge: true },
+            command: UserCommand::RemoveBucket {
+                name: bucket.clone(),
+                purge: true,
+            },
         };
-        let revoke =
-            MetadataRequest::Administer { request, command: UserCommand::AllowDeletion { force: false } };
-        let requests = [list, remove(false), remove(true), unpin, by_id, drop, revoke, read(Query::Tokens)];
+        let revoke = MetadataRequest::Administer {
+            request,
+            command: UserCommand::AllowDeletion { force: false },
+        };
+        let requests = [
+            list,
+            remove(false),
+            remove(true),
+            unpin,
+            by_id,
+            drop,
+            revoke,
+            read(Query::Tokens),
+        ];
         let table: [(&[&str], [bool; 8]); 7] = [
             (&[], [false; 8]),
-            (&["b:read"], [true, false, false, false, true, false, false, false]),
-            (&["b:write"], [true, true, false, false, true, false, false, false]),
-            (&["b:admin"], [true, true, true, false, true, true, false, false]),
-            (&["other:admin"], [false, false, false, false, true, false, false, false]),
-            (&["*:write"], [true, true, false, true, true, false, false, false]),
-            (&["*:admin"], [true, true, true, true, true, true, false, false]),
+            (
+                &["b:read"],
+                [true, false, false, false, true, false, false, false],
+            ),
+            (
+                &["b:write"],
+                [true, true, false, false, true, false, false, false],
+            ),
+            (
+                &["b:admin"],
+                [true, true, true, false, true, true, false, false],
+            ),
+            (
+                &["other:admin"],
+                [false, false, false, false, true, false, false, false],
+            ),
+            (
+                &["*:write"],
+                [true, true, false, true, true, false, false, false],
+            ),
+            (
+                &["*:admin"],
+                [true, true, true, true, true, true, false, false],
+            ),
         ];
         for (scopes, expected) in table {
             let found = requests.each_ref().map(|r| check(Role::Client, scopes, r));
             assert_eq!(found, expected, "{scopes:?}");
             assert_eq!(
-                requests.each_ref().map(|r| check(Role::Validator, scopes, r)),
+                requests
+                    .each_ref()
+                    .map(|r| check(Role::Validator, scopes, r)),
                 expected,
                 "{scopes:?}"
             );
         }
-        assert_eq!(requests.each_ref().map(|r| check(Role::Admin, &[], r)), [true; 8]);
-        assert_eq!(requests.each_ref().map(|r| check(Role::Viewer, &["*:admin"], r)), [false; 8]);
-        let seen = [read(Query::Jobs), read(Query::Layout), MetadataRequest::Status];
-        assert_eq!(seen.each_ref().map(|r| check(Role::Viewer, &[], r)), [true; 3]);
-        assert_eq!(seen.each_ref().map(|r| check(Role::Client, &["*:admin"], r)), [false, false, true]);
+        assert_eq!(
+            requests.each_ref().map(|r| check(Role::Admin, &[], r)),
+            [true; 8]
+        );
+        assert_eq!(
+            requests
+                .each_ref()
+                .map(|r| check(Role::Viewer, &["*:admin"], r)),
+            [false; 8]
+        );
+        let seen = [
+            read(Query::Jobs),
+            read(Query::Layout),
+            MetadataRequest::Status,
+        ];
+        assert_eq!(
+            seen.each_ref().map(|r| check(Role::Viewer, &[], r)),
+            [true; 3]
+        );
+        assert_eq!(
+            seen.each_ref()
+                .map(|r| check(Role::Client, &["*:admin"], r)),
+            [false, false, true]
+        );
     }
 }

@@ -22,7 +22,9 @@ impl Service {
         check_limit("items", writes.len(), MAX_METADATA_ITEMS)?;
         self.must_lead()?;
         self.state.check_batches()?;
-        Ok(Response::Written(join_all(writes.into_iter().map(|write| self.write(caller, write))).await))
+        Ok(Response::Written(
+            join_all(writes.into_iter().map(|write| self.write(caller, write))).await,
+        ))
     }
 
     async fn write(&self, caller: &Caller, write: Write) -> Result<Written, RpcError> {
@@ -41,14 +43,29 @@ impl Service {
             MetadataRequest::Commit { request, commit } => {
                 self.commit(request, caller, commit, None, None).await
             }
-            MetadataRequest::Store { request, commit, annotation } => {
-                self.commit(request, caller, commit, Some(annotation), None).await
+            MetadataRequest::Store {
+                request,
+                commit,
+                annotation,
+            } => {
+                self.commit(request, caller, commit, Some(annotation), None)
+                    .await
             }
-            MetadataRequest::StoreVersion { request, commit, annotation, properties } => {
-                self.commit(request, caller, commit, Some(annotation), Some(properties)).await
+            MetadataRequest::StoreVersion {
+                request,
+                commit,
+                annotation,
+                properties,
+            } => {
+                self.commit(request, caller, commit, Some(annotation), Some(properties))
+                    .await
             }
-            MetadataRequest::Name { request, command } => self.name(request, caller.actor(), command).await,
-            _ => Err(RpcError::internal("a write is neither a commit nor a name command")),
+            MetadataRequest::Name { request, command } => {
+                self.name(request, caller.actor(), command).await
+            }
+            _ => Err(RpcError::internal(
+                "a write is neither a commit nor a name command",
+            )),
         }
     }
 
@@ -60,8 +77,17 @@ impl Service {
     ) -> Result<Response, RpcError> {
         check_limit("items", versions.len(), MAX_METADATA_ITEMS)?;
         let in_batch = |version: &VersionRef| {
-            let query = Query::Inspect { versions: vec![version.clone()], with_parts: false };
-            self.authorize(caller, &MetadataRequest::Read { linearizable: true, query })?;
+            let query = Query::Inspect {
+                versions: vec![version.clone()],
+                with_parts: false,
+            };
+            self.authorize(
+                caller,
+                &MetadataRequest::Read {
+                    linearizable: true,
+                    query,
+                },
+            )?;
             let mut found = self.state.inspect(version, false).map_err(query_failed)?;
             if let FoundVersion::Object(object, _) = &mut found {
                 object.file.chunks.truncate(MAX_RESOLVED_CHUNKS);
@@ -70,7 +96,10 @@ impl Service {
             Ok(found)
         };
         Ok(Response::Read(QueryReply::Inspected(match versions {
-            [only] => vec![Ok(self.state.inspect(only, with_parts).map_err(query_failed)?)],
+            [only] => vec![Ok(self
+                .state
+                .inspect(only, with_parts)
+                .map_err(query_failed)?)],
             _ => versions.iter().map(in_batch).collect(),
         })))
     }
@@ -86,15 +115,27 @@ impl Service {
         self.state.check_batches()?;
         let mut results = Vec::with_capacity(names.len());
         for (bucket, name) in names {
-            results.push(self.resolve_one(caller, Query::Described(bucket, name)).await);
+            results.push(
+                self.resolve_one(caller, Query::Described(bucket, name))
+                    .await,
+            );
         }
         Ok(Response::Resolved(results))
     }
 
     async fn resolve_one(&self, caller: &Caller, query: Query) -> Result<ResolvedObject, RpcError> {
-        self.authorize(caller, &MetadataRequest::Read { linearizable: true, query: query.clone() })?;
-        let Response::Read(QueryReply::Described(mut found)) = self.read(false, &query).await? else {
-            return Err(RpcError::internal("the reply to an object lookup has the wrong type"));
+        self.authorize(
+            caller,
+            &MetadataRequest::Read {
+                linearizable: true,
+                query: query.clone(),
+            },
+        )?;
+        let Response::Read(QueryReply::Described(mut found)) = self.read(false, &query).await?
+        else {
+            return Err(RpcError::internal(
+                "the reply to an object lookup has the wrong type",
+            ));
         };
         found.file.chunks.truncate(MAX_RESOLVED_CHUNKS);
         found.file.chunks.shrink_to_fit();

@@ -20,7 +20,10 @@ pub(super) enum Via {
 
 impl Caller {
     pub(super) fn direct(peer: Peer) -> Self {
-        Self { peer, via: Via::Certificate }
+        Self {
+            peer,
+            via: Via::Certificate,
+        }
     }
 
     pub(super) fn actor(&self) -> Actor {

@@ -12,7 +12,9 @@ use wmall_proto::rpc::{CommitRequest, Response};
 use wmall_proto::scheme::MAX_WIDTH;
 use wmall_proto::topology::Topology;
 use wmall_proto::versions::Properties;
-use wmall_proto::{DiskId, ErrorCode, Incarnation, PgId, PoolId, RequestId, RpcError, Scheme, UploadId};
+use wmall_proto::{
+    DiskId, ErrorCode, Incarnation, PgId, PoolId, RequestId, RpcError, Scheme, UploadId,
+};
 use wmall_state::command::{Command, FetchedPiece};
 
 use super::caller::Caller;
@@ -32,8 +34,13 @@ impl Service {
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
-        if is_move != (caller.peer.role == Role::Metadata) && matches!(commit, CommitRequest::File { .. }) {
-            return Err(RpcError::new(ErrorCode::Denied, "metadata nodes, and only they, commit moves"));
+        if is_move != (caller.peer.role == Role::Metadata)
+            && matches!(commit, CommitRequest::File { .. })
+        {
+            return Err(RpcError::new(
+                ErrorCode::Denied,
+                "metadata nodes, and only they, commit moves",
+            ));
         }
         if let Some((_, attributes)) = &annotation {
             self.state.check_gateways()?;
@@ -52,17 +59,28 @@ impl Service {
         let by = caller.actor();
         let command = match (Command::from_commit(by.clone(), commit), annotation) {
             (command, None) => command,
-            (Command::CommitFile { file, chunks }, Some(annotation)) if file.object.is_some() != is_move => {
+            (Command::CommitFile { file, chunks }, Some(annotation))
+                if file.object.is_some() != is_move =>
+            {
                 match properties {
                     Some(properties) => {
                         self.state.check_versions()?;
                         properties.check(file.size)?;
                         Command::StoreVersion(file, chunks, annotation, properties)
                     }
-                    None => Command::Store { file, chunks, annotation },
+                    None => Command::Store {
+                        file,
+                        chunks,
+                        annotation,
+                    },
                 }
             }
-            _ => return Err(RpcError::new(ErrorCode::BadRequest, "only an object can have attributes")),
+            _ => {
+                return Err(RpcError::new(
+                    ErrorCode::BadRequest,
+                    "only an object can have attributes",
+                ));
+            }
         };
         self.proposer.propose_for(Some(request), by, command).await
     }
@@ -82,43 +100,73 @@ impl Service {
     }
 
     /// Validates a commit request and drops its invalid receipts.
-    async fn check_commit(&self, topology: &Topology, commit: &mut CommitRequest) -> Result<(), RpcError> {
+    async fn check_commit(
+        &self,
+        topology: &Topology,
+        commit: &mut CommitRequest,
+    ) -> Result<(), RpcError> {
         drop_void_receipts(topology, commit);
         let (upload, pool, chunks) = match commit {
-            CommitRequest::Part { upload, pool, chunks, .. } => (*upload, *pool, chunks),
-            CommitRequest::File { upload, pool, chunks, chunk_size, .. } => {
+            CommitRequest::Part {
+                upload,
+                pool,
+                chunks,
+                ..
+            } => (*upload, *pool, chunks),
+            CommitRequest::File {
+                upload,
+                pool,
+                chunks,
+                chunk_size,
+                ..
+            } => {
                 check_chunk_size(*chunk_size)
                     .map_err(|e| RpcError::new(ErrorCode::OutOfBounds, e.to_string()))?;
                 (*upload, *pool, chunks)
             }
         };
         if upload.started_ms() > self.clock.now_ms().saturating_add(UPLOAD_SKEW_MS) {
-            let reason = format!("upload {upload} has a start time more than an hour in the future");
+            let reason =
+                format!("upload {upload} has a start time more than an hour in the future");
             return Err(RpcError::new(ErrorCode::BadRequest, reason).hint(
                 "take an upload's start time from the cluster clock, which is sent with the cluster \
                      map",
             ));
         }
         if chunks.len() > MAX_PIECES_PER_COMMIT {
-            let reason =
-                format!("the commit has {} chunks, but the limit is {MAX_PIECES_PER_COMMIT}", chunks.len());
+            let reason = format!(
+                "the commit has {} chunks, but the limit is {MAX_PIECES_PER_COMMIT}",
+                chunks.len()
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
-        if let Some(chunk) = chunks.iter().find(|c| c.receipts.len() > usize::from(MAX_WIDTH)) {
-            let reason =
-                format!("a chunk has {} receipts, but the limit is {MAX_WIDTH}", chunk.receipts.len());
+        if let Some(chunk) = chunks
+            .iter()
+            .find(|c| c.receipts.len() > usize::from(MAX_WIDTH))
+        {
+            let reason = format!(
+                "a chunk has {} receipts, but the limit is {MAX_WIDTH}",
+                chunk.receipts.len()
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         let unknown = || RpcError::not_found(format!("pool with id {}", pool.0));
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
-        let width = if scheme.is_striped() { scheme.width() } else { 0 };
+        let width = if scheme.is_striped() {
+            scheme.width()
+        } else {
+            0
+        };
         let odd = |c: &&mut ChunkCommit| {
             let wanted = if c.receipts.is_empty() { 0 } else { width };
             c.digests.len() != wanted
         };
         if let Some(chunk) = chunks.iter_mut().find(odd) {
-            let reason =
-                format!("chunk {} has the wrong number of shard digests ({})", chunk.id, chunk.digests.len());
+            let reason = format!(
+                "chunk {} has the wrong number of shard digests ({})",
+                chunk.id,
+                chunk.digests.len()
+            );
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
         for few in chunks.chunks_mut(CHUNKS_PER_YIELD) {
@@ -142,8 +190,16 @@ impl Service {
         let (mut good, mut last) = (Vec::with_capacity(chunk.receipts.len()), None);
         for proof in &chunk.receipts {
             let signed = chunk.receipt(proof, upload, (pool, scheme));
-            let unknown = || RpcError::new(ErrorCode::BadReceipt, format!("there is no slot {}", proof.slot));
-            match signed.ok_or_else(unknown).and_then(|signed| self.verify_receipt(topology, &signed)) {
+            let unknown = || {
+                RpcError::new(
+                    ErrorCode::BadReceipt,
+                    format!("there is no slot {}", proof.slot),
+                )
+            };
+            match signed
+                .ok_or_else(unknown)
+                .and_then(|signed| self.verify_receipt(topology, &signed))
+            {
                 Ok(()) => good.push(proof.clone()),
                 Err(error) => last = Some(error),
             }
@@ -166,8 +222,12 @@ impl Service {
 
     fn verify_receipt(&self, topology: &Topology, signed: &SignedReceipt) -> Result<(), RpcError> {
         let disk = signed.receipt.disk;
-        let info = topology.disks.get(&disk).ok_or_else(|| RpcError::not_found(disk))?;
-        self.signatures.verify(&self.cluster, signed, info.public_key)
+        let info = topology
+            .disks
+            .get(&disk)
+            .ok_or_else(|| RpcError::not_found(disk))?;
+        self.signatures
+            .verify(&self.cluster, signed, info.public_key)
     }
 
     pub(crate) async fn close_tickets(
@@ -186,7 +246,13 @@ impl Service {
             Ok(fetched) => fetched,
             Err(error) => return Err(self.confirmed(&topology, error).await),
         };
-        let command = Command::CloseTickets { disk, incarnation, pieces, clean, as_of };
+        let command = Command::CloseTickets {
+            disk,
+            incarnation,
+            pieces,
+            clean,
+            as_of,
+        };
         self.proposer.propose_for(None, by, command).await
     }
 
@@ -198,17 +264,32 @@ impl Service {
         disk: DiskId,
         receipts: &[SignedReceipt],
     ) -> Result<(Incarnation, Vec<FetchedPiece>), RpcError> {
-        let info = topology.disks.get(&disk).ok_or_else(|| RpcError::not_found(disk))?;
+        let info = topology
+            .disks
+            .get(&disk)
+            .ok_or_else(|| RpcError::not_found(disk))?;
         let incarnation = info.incarnation;
         let mut pieces = Vec::with_capacity(receipts.len());
         for signed in receipts {
             if signed.receipt.disk != disk || signed.receipt.incarnation != incarnation {
-                let reason = format!("a receipt was not issued by the current incarnation of {disk}");
+                let reason =
+                    format!("a receipt was not issued by the current incarnation of {disk}");
                 return Err(RpcError::new(ErrorCode::BadReceipt, reason));
             }
             self.verify_receipt(topology, signed)?;
-            let Receipt { pool, chunk, slot, digest, .. } = signed.receipt;
-            pieces.push(FetchedPiece { pool, chunk, slot, digest });
+            let Receipt {
+                pool,
+                chunk,
+                slot,
+                digest,
+                ..
+            } = signed.receipt;
+            pieces.push(FetchedPiece {
+                pool,
+                chunk,
+                slot,
+                digest,
+            });
         }
         Ok((incarnation, pieces))
     }
@@ -219,6 +300,11 @@ impl Service {
 fn drop_void_receipts(topology: &Topology, commit: &mut CommitRequest) {
     let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
     for chunk in chunks {
-        chunk.receipts.retain(|r| topology.disks.get(&r.disk).is_none_or(|d| d.incarnation == r.incarnation));
+        chunk.receipts.retain(|r| {
+            topology
+                .disks
+                .get(&r.disk)
+                .is_none_or(|d| d.incarnation == r.incarnation)
+        });
     }
 }

@@ -16,7 +16,13 @@ use crate::raft::{is_leader, leader};
 use crate::types::target;
 
 /// Limits on forwarded calls in flight. They share one connection, which has 512 streams.
-pub(crate) const FORWARDED: Bounds = Bounds { room: 384, most: 256, kept: 96, first: 16, reserve: 96 };
+pub(crate) const FORWARDED: Bounds = Bounds {
+    room: 384,
+    most: 256,
+    kept: 96,
+    first: 16,
+    reserve: 96,
+};
 /// Slightly longer than the leader's timeout for a proposal.
 const TIMEOUT: Duration = Duration::from_secs(11);
 
@@ -35,14 +41,29 @@ struct Forwarded {
 
 impl Service {
     /// Returns the leader's response, or `None` if this member has to respond itself.
-    pub(super) async fn forward(&self, peer: &Peer, request: &Request) -> Option<Result<Response, RpcError>> {
+    pub(super) async fn forward(
+        &self,
+        peer: &Peer,
+        request: &Request,
+    ) -> Option<Result<Response, RpcError>> {
         if is_leader(&self.raft) || self.state.counters().1.feature_level < WIDE_AREA {
             return None;
         }
         let leader = leader(&self.raft)?;
         let target = target(&leader)?;
-        let _place = self.forwarded.try_take(Arc::new(peer.actor()), peer.role.is_privileged(), 1).ok()?;
-        let Peer { role, node, map_version, issued_ms, begins_ms, expires_ms, .. } = peer.clone();
+        let _place = self
+            .forwarded
+            .try_take(Arc::new(peer.actor()), peer.role.is_privileged(), 1)
+            .ok()?;
+        let Peer {
+            role,
+            node,
+            map_version,
+            issued_ms,
+            begins_ms,
+            expires_ms,
+            ..
+        } = peer.clone();
         let vote = self.peers.vote();
         let forwarded = Forwarded {
             role,
@@ -55,11 +76,16 @@ impl Service {
             request: codec::encode(request),
         };
         let call = MetadataRequest::Raft(
-            self.peers.address(&leader, RaftRequest::Forward(codec::encode(&forwarded))),
+            self.peers
+                .address(&leader, RaftRequest::Forward(codec::encode(&forwarded))),
         )
         .into();
         // A membership change may take longer, and ends with its own timeout.
-        let timeout = if request.kind() == CallKind::Member { 10 * TIMEOUT } else { TIMEOUT };
+        let timeout = if request.kind() == CallKind::Member {
+            10 * TIMEOUT
+        } else {
+            TIMEOUT
+        };
         let mut metrics = self.raft.server_metrics();
         let why = tokio::select! {
             response = self.endpoint.call(&target, &call, timeout) => match response {
@@ -69,23 +95,55 @@ impl Service {
             _ = metrics.wait_for(|now| now.vote.leader_id.term > vote.0) => "an election has started".into(),
         };
         // The leader may have executed the call, which `NotLeader` would deny.
-        let error = RpcError::new(ErrorCode::NoQuorum, format!("no response from the leader: {why}"));
+        let error = RpcError::new(
+            ErrorCode::NoQuorum,
+            format!("no response from the leader: {why}"),
+        );
         (request.kind() != CallKind::GetTopology)
             .then(|| Err(error.hint("check that a majority of the metadata nodes is up")))
     }
 
     /// Serves a call that another member has forwarded.
-    pub(super) async fn serve_forwarded(&self, call: &RaftCall, bytes: &[u8]) -> Result<Response, RpcError> {
+    pub(super) async fn serve_forwarded(
+        &self,
+        call: &RaftCall,
+        bytes: &[u8],
+    ) -> Result<Response, RpcError> {
         self.peers.check_call_incarnations(call)?;
-        let malformed = |error: codec::CodecError| RpcError::new(ErrorCode::BadRequest, error.to_string());
-        let Forwarded { role, node, map_version, issued_ms, begins_ms, expires_ms, vote, request } =
-            codec::decode(bytes).map_err(malformed)?;
+        let malformed =
+            |error: codec::CodecError| RpcError::new(ErrorCode::BadRequest, error.to_string());
+        let Forwarded {
+            role,
+            node,
+            map_version,
+            issued_ms,
+            begins_ms,
+            expires_ms,
+            vote,
+            request,
+        } = codec::decode(bytes).map_err(malformed)?;
         let request: Request = codec::decode(&request).map_err(malformed)?;
-        let peer = Peer { cluster: self.cluster, role, node, map_version, issued_ms, begins_ms, expires_ms };
+        let peer = Peer {
+            cluster: self.cluster,
+            role,
+            node,
+            map_version,
+            issued_ms,
+            begins_ms,
+            expires_ms,
+        };
         if peer.is_revoked(&self.state.topology().revoked) || !role.may_call(request.kind()) {
-            let reason = format!("the certificate of {} is revoked, or does not permit this call", peer.node);
+            let reason = format!(
+                "the certificate of {} is revoked, or does not permit this call",
+                peer.node
+            );
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
-        Witness { member: call.from, vote }.confirms(self.serve_here(peer, request)).await
+        Witness {
+            member: call.from,
+            vote,
+        }
+        .confirms(self.serve_here(peer, request))
+        .await
     }
 }

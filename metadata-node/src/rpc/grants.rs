@@ -15,9 +15,12 @@ fn pages(response: &Response) -> Vec<&FilePage> {
     match response {
         Response::Read(QueryReply::File(file) | QueryReply::Object { file, .. }) => vec![file],
         Response::Read(QueryReply::Described(found)) => vec![&found.file],
-        Response::Read(QueryReply::Inspected(all)) => {
-            all.iter().flatten().filter_map(FoundVersion::object).map(|found| &found.file).collect()
-        }
+        Response::Read(QueryReply::Inspected(all)) => all
+            .iter()
+            .flatten()
+            .filter_map(FoundVersion::object)
+            .map(|found| &found.file)
+            .collect(),
         Response::Resolved(all) => all.iter().flatten().map(|found| &found.file).collect(),
         _ => Vec::new(),
     }
@@ -37,13 +40,20 @@ impl Service {
 
     fn grant(&self, (key, to): (&GrantKey, &Actor), file: FileId, chunks: &[ChunkId]) -> Grant {
         // The cluster clock of a member that restarted without a leader lags, and its grants would have expired.
-        key.grant(to, file, chunks, self.clock.now_ms().max(wmall_runtime::clock::now_ms()))
+        key.grant(
+            to,
+            file,
+            chunks,
+            self.clock.now_ms().max(wmall_runtime::clock::now_ms()),
+        )
     }
 
     /// Adds a grant for the start of each file in a response, which the caller was allowed to get.
     pub(super) fn with_grants(&self, issue: (&GrantKey, &Actor), response: Response) -> Response {
         let starts = pages(&response).into_iter().filter(|page| page.first == 0);
-        let grants = starts.map(|page| self.grant(issue, page.id, &page.chunks)).collect();
+        let grants = starts
+            .map(|page| self.grant(issue, page.id, &page.chunks))
+            .collect();
         Response::Granted(codec::encode(&response), grants)
     }
 
@@ -51,7 +61,10 @@ impl Service {
     fn reads_everything(&self, caller: &Caller) -> Result<bool, RpcError> {
         Ok(!needs_grant(caller.peer.role)
             || self.grant_key()?.is_none()
-            || self.scopes(caller)?.iter().any(|scope| scope.bucket.is_none()))
+            || self
+                .scopes(caller)?
+                .iter()
+                .any(|scope| scope.bucket.is_none()))
     }
 
     /// Returns whether the caller may commit stored chunks without receipts. Anyone else could gain access to a chunk by
@@ -71,23 +84,35 @@ impl Service {
             }
         };
         if self.reads_everything(caller)?
-            || self.state.is_readable(file, &self.scopes(caller)?).map_err(|e| store_failed(&e))?
+            || self
+                .state
+                .is_readable(file, &self.scopes(caller)?)
+                .map_err(|e| store_failed(&e))?
             || is_of_gateway && is_open().map_err(|e| store_failed(&e))?
         {
             return Ok(());
         }
-        let reason =
-            format!("reading file {file} requires a scope on a bucket that contains it, or on all buckets");
+        let reason = format!(
+            "reading file {file} requires a scope on a bucket that contains it, or on all buckets"
+        );
         Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)))
     }
 
     /// Hides a deleted object from an access key that looks it up by its file id. S3 callers expect it to be gone.
     fn check_current(&self, caller: &Caller, file: &FilePage) -> Result<(), RpcError> {
-        let Via::Key(_, scopes) = &caller.via else { return Ok(()) };
+        let Via::Key(_, scopes) = &caller.via else {
+            return Ok(());
+        };
         if file.first > 0
             || self.grant_key()?.is_none()
-            || self.state.is_current(file, scopes).map_err(|e| store_failed(&e))?
-            || self.state.is_published(&file.id, true).map_err(|e| store_failed(&e))?
+            || self
+                .state
+                .is_current(file, scopes)
+                .map_err(|e| store_failed(&e))?
+            || self
+                .state
+                .is_published(&file.id, true)
+                .map_err(|e| store_failed(&e))?
         {
             return Ok(());
         }
@@ -111,12 +136,21 @@ impl Service {
         query: &Query,
     ) -> Result<Response, RpcError> {
         if linearizable
-            && matches!(query, Query::Grant { .. } | Query::Salvage { .. } | Query::Inspect { .. })
+            && matches!(
+                query,
+                Query::Grant { .. } | Query::Salvage { .. } | Query::Inspect { .. }
+            )
         {
             self.reads.wait().await?;
         }
         let grant = match (query, issue) {
-            (Query::Inspect { versions, with_parts }, _) => {
+            (
+                Query::Inspect {
+                    versions,
+                    with_parts,
+                },
+                _,
+            ) => {
                 return self.inspect(caller, versions, *with_parts);
             }
             (Query::Traffic, _) => {
@@ -131,7 +165,10 @@ impl Service {
             }
             (Query::Grant { .. } | Query::Salvage { .. }, None) => None,
             (Query::Grant { file, first }, Some(issue)) => {
-                let chunks = self.state.chunks_to_grant(file, *first).map_err(query_failed)?;
+                let chunks = self
+                    .state
+                    .chunks_to_grant(file, *first)
+                    .map_err(query_failed)?;
                 self.check_file(caller, file, false)?;
                 Some(self.grant(issue, *file, &chunks))
             }
@@ -141,8 +178,7 @@ impl Service {
                 if !(self.reads_everything(caller)?
                     || is_validator && self.state.are_lost(chunks).map_err(|e| store_failed(&e))?)
                 {
-                    let reason =
-                        "salvaging requires a scope on all buckets, except for a validator after a restore";
+                    let reason = "salvaging requires a scope on all buckets, except for a validator after a restore";
                     return Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)));
                 }
                 Some(self.grant(issue, *file, chunks))

@@ -26,7 +26,9 @@ use wmall_proto::grant::GrantKey;
 use wmall_proto::identity::Actor;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::join::JoinAddress;
-use wmall_proto::rpc::{CallKind, MetadataRequest, NameCommand, RaftCall, RaftRequest, Request, Response};
+use wmall_proto::rpc::{
+    CallKind, MetadataRequest, NameCommand, RaftCall, RaftRequest, Request, Response,
+};
 use wmall_proto::topology::Topology;
 use wmall_proto::{DiskId, ErrorCode, RequestId, RpcError};
 use wmall_runtime::live;
@@ -83,7 +85,12 @@ pub struct Service {
 
 impl Handler for Service {
     async fn handle(&self, call: Incoming) {
-        let Incoming { peer, request, mut replier, .. } = call;
+        let Incoming {
+            peer,
+            request,
+            mut replier,
+            ..
+        } = call;
         let (kind, started) = (request.kind(), Instant::now());
         if let Request::Metadata(MetadataRequest::Snapshot { local }) = request {
             let ok = self.send_snapshot(peer.actor(), local, replier).await;
@@ -93,7 +100,10 @@ impl Handler for Service {
         let may_forward = replier.may_forward();
         let serving = async {
             if let Request::Metadata(MetadataRequest::Raft(
-                call @ RaftCall { message: RaftRequest::Forward(bytes), .. },
+                call @ RaftCall {
+                    message: RaftRequest::Forward(bytes),
+                    ..
+                },
             )) = &request
             {
                 return Box::pin(self.serve_forwarded(call, bytes)).await;
@@ -105,7 +115,9 @@ impl Handler for Service {
         };
         let answer = replier.reporting(serving).await;
         self.calls.record(kind.as_str(), answer.is_ok(), started);
-        self.dashboard.iter().for_each(|dashboard| dashboard.count(kind, started.elapsed()));
+        self.dashboard
+            .iter()
+            .for_each(|dashboard| dashboard.count(kind, started.elapsed()));
         replier.send(answer).await;
     }
 
@@ -118,13 +130,18 @@ impl Service {
     /// Records a denied request in the audit log, on the leader only. That is enough, because a caller that
     /// another member rejects also tries the leader.
     fn record_denial(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
-        let by = Actor { role: peer.role.recorded_as(), name: peer.node.clone() };
+        let by = Actor {
+            role: peer.role.recorded_as(),
+            name: peer.node.clone(),
+        };
         let is_noted = error.code == ErrorCode::Denied && crate::raft::is_leader(&self.raft);
         if is_noted && self.refusals.admit(&by, Instant::now()) {
             let act = format!("refused: {}, since {}", kind.as_str(), error.reason);
             let proposer = self.proposer.clone();
             // Do not make the caller wait. Without a quorum, the audit entry is lost.
-            tokio::spawn(async move { proposer.propose_act(None, by, Command::Note { act }).await });
+            tokio::spawn(
+                async move { proposer.propose_act(None, by, Command::Note { act }).await },
+            );
         }
         error
     }
@@ -134,7 +151,8 @@ impl Service {
             Request::Metadata(request) => self.serve(peer, request, false).await,
             Request::Granting(request) => self.serve(peer, request, true).await,
             Request::Data(_) | Request::Granted(..) | Request::Proven(..) => {
-                let reason = "this request must be sent to a data node; a metadata node stores no pieces";
+                let reason =
+                    "this request must be sent to a data node; a metadata node stores no pieces";
                 Err(RpcError::new(ErrorCode::BadRequest, reason))
             }
         }
@@ -148,7 +166,10 @@ impl Service {
     ) -> Result<Response, RpcError> {
         // The key must be read before any scope.
         let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
-        let (key, principal) = (if may_grant { self.grant_key()? } else { None }, peer.actor());
+        let (key, principal) = (
+            if may_grant { self.grant_key()? } else { None },
+            peer.actor(),
+        );
         let issue = key.as_ref().map(|key| (key, &principal));
         let (caller, request) = match request {
             MetadataRequest::ActFor { key, request } => self.unwrap(peer, key, &request).await?,
@@ -172,10 +193,13 @@ impl Service {
         match request {
             MetadataRequest::Raft(call) => self.answer_member(call).await,
             MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
-            MetadataRequest::Read { linearizable, query } => {
-                self.read_as((caller, issue), linearizable, &query).await
+            MetadataRequest::Read {
+                linearizable,
+                query,
+            } => self.read_as((caller, issue), linearizable, &query).await,
+            MetadataRequest::GrantKey { linearizable } => {
+                self.current_grant_key(linearizable).await
             }
-            MetadataRequest::GrantKey { linearizable } => self.current_grant_key(linearizable).await,
             MetadataRequest::Status => self.cluster_status().await,
             MetadataRequest::Commit { .. }
             | MetadataRequest::Store { .. }
@@ -184,30 +208,34 @@ impl Service {
             MetadataRequest::ReportTraffic(traffic) => self.record_traffic(&peer.node, traffic),
             MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
             MetadataRequest::Gateways => self.gateways(),
-            MetadataRequest::Network => {
-                self.must_lead().map(|()| Response::Network(self.status.links.latest()))
-            }
+            MetadataRequest::Network => self
+                .must_lead()
+                .map(|()| Response::Network(self.status.links.latest())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
             MetadataRequest::LookUpKey(id) => self.look_up_key(&id).await,
-            MetadataRequest::ActFor { .. } => {
-                Err(RpcError::internal("a request for an access key was not unwrapped"))
-            }
+            MetadataRequest::ActFor { .. } => Err(RpcError::internal(
+                "a request for an access key was not unwrapped",
+            )),
             MetadataRequest::WriteBatch(writes) => self.write_batch(caller, writes).await,
             MetadataRequest::Resolve(names) => self.resolve(caller, names).await,
             MetadataRequest::Administer { request, command } => {
                 self.administer(request, peer.actor(), command).await
             }
             MetadataRequest::Member(command) => self.change_member(peer.actor(), command).await,
-            MetadataRequest::Renew { csr } => self.enrollment.renew(peer, &csr).await.map(Response::Renewed),
+            MetadataRequest::Renew { csr } => self
+                .enrollment
+                .renew(peer, &csr)
+                .await
+                .map(Response::Renewed),
             MetadataRequest::Issuer => {
                 let (certificate, key) = self.enrollment.issuer.to_pem();
                 Ok(Response::Issuer { certificate, key })
             }
             MetadataRequest::JoinAddress => Ok(Response::JoinAddress(self.join_address.clone())),
             MetadataRequest::ListSnapshots => self.backups.list().map(Response::Snapshots),
-            MetadataRequest::Snapshot { .. } => {
-                Err(RpcError::internal("a snapshot must be streamed and cannot be sent as a single response"))
-            }
+            MetadataRequest::Snapshot { .. } => Err(RpcError::internal(
+                "a snapshot must be streamed and cannot be sent as a single response",
+            )),
             MetadataRequest::Register(registration) => {
                 own_name(peer, registration.node.as_str())?;
                 self.register(peer.actor(), registration).await
@@ -216,32 +244,56 @@ impl Service {
                 own_name(peer, heartbeat.node.as_str())?;
                 self.heartbeat(peer.actor(), heartbeat).await
             }
-            MetadataRequest::CloseTickets { disk, receipts, clean, as_of, epoch } => {
+            MetadataRequest::CloseTickets {
+                disk,
+                receipts,
+                clean,
+                as_of,
+                epoch,
+            } => {
                 self.own_disk(peer, disk)?;
                 if epoch != self.state.counters().1.feed_epoch {
                     let reason = "the list of missing pieces predates the last metadata restore";
-                    return Err(
-                        RpcError::new(ErrorCode::PreconditionFailed, reason).hint("request the list again")
-                    );
+                    return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
+                        .hint("request the list again"));
                 }
-                self.close_tickets(peer.actor(), disk, receipts, clean, as_of).await
+                self.close_tickets(peer.actor(), disk, receipts, clean, as_of)
+                    .await
             }
-            MetadataRequest::ListMissing { disk, groups, exclude, after } => {
+            MetadataRequest::ListMissing {
+                disk,
+                groups,
+                exclude,
+                after,
+            } => {
                 self.own_disk(peer, disk)?;
                 bounded(groups.len().max(exclude.len()))?;
                 self.reads.wait().await?;
                 let silent = self.silent(&self.state.topology());
-                let listing = Listing { groups: &groups, exclude: &exclude, after: after.as_ref() };
-                self.state.list_missing(disk, listing, &silent).map_err(|e| store_failed(&e))
+                let listing = Listing {
+                    groups: &groups,
+                    exclude: &exclude,
+                    after: after.as_ref(),
+                };
+                self.state
+                    .list_missing(disk, listing, &silent)
+                    .map_err(|e| store_failed(&e))
             }
             MetadataRequest::CheckCommitted { disk, chunks } => {
                 self.own_disk(peer, disk)?;
                 bounded(chunks.len())?;
                 self.reads.wait().await?;
-                let known = self.state.pieces_known(disk, &chunks).map_err(|e| store_failed(&e))?;
+                let known = self
+                    .state
+                    .pieces_known(disk, &chunks)
+                    .map_err(|e| store_failed(&e))?;
                 Ok(Response::PiecesKnown(known))
             }
-            MetadataRequest::ReportBad { disk, chunks, doubted } => {
+            MetadataRequest::ReportBad {
+                disk,
+                chunks,
+                doubted,
+            } => {
                 self.own_disk(peer, disk)?;
                 bounded(chunks.len().max(doubted.len()))?;
                 self.report_bad(peer.actor(), disk, chunks, doubted).await
@@ -255,13 +307,18 @@ impl Service {
                 live::change(&key, &value, &peer.actor().to_string()).map(|()| Response::Done)
             }
             MetadataRequest::OpenDashboard => {
-                let link = self.dashboard.as_ref().map(|dashboard| dashboard.link(peer.clone()));
+                let link = self
+                    .dashboard
+                    .as_ref()
+                    .map(|dashboard| dashboard.link(peer.clone()));
                 Ok(Response::Dashboard(link.transpose()?))
             }
             MetadataRequest::ReportLoss { disk } => {
                 self.own_disk(peer, disk)?;
                 self.must_lead()?;
-                self.proposer.propose_for(None, peer.actor(), Command::MarkDirty(disk)).await
+                self.proposer
+                    .propose_for(None, peer.actor(), Command::MarkDirty(disk))
+                    .await
             }
         }
     }
@@ -276,11 +333,16 @@ impl Service {
         }
     }
 
-    async fn check_range(&self, claim: wmall_proto::range::RangeClaim) -> Result<Response, RpcError> {
+    async fn check_range(
+        &self,
+        claim: wmall_proto::range::RangeClaim,
+    ) -> Result<Response, RpcError> {
         self.reads.wait().await?;
         let state = self.state.clone();
         let checking = move || state.check_range(&claim);
-        let checked = tokio::task::spawn_blocking(checking).await.map_err(RpcError::internal)?;
+        let checked = tokio::task::spawn_blocking(checking)
+            .await
+            .map_err(RpcError::internal)?;
         checked.map(Response::Range).map_err(|e| store_failed(&e))
     }
 
@@ -289,7 +351,12 @@ impl Service {
     }
 
     /// Proposes a command on an object or file name. Irreversible removals are recorded in the audit log.
-    async fn name(&self, request: RequestId, by: Actor, command: NameCommand) -> Result<Response, RpcError> {
+    async fn name(
+        &self,
+        request: RequestId,
+        by: Actor,
+        command: NameCommand,
+    ) -> Result<Response, RpcError> {
         self.must_lead()?;
         self.state.check_name_command(&command)?;
         let for_good = command.is_for_good();
@@ -311,7 +378,10 @@ impl Service {
 
     fn own_disk(&self, peer: &wmall_transport::Peer, disk: DiskId) -> Result<(), RpcError> {
         let topology = self.state.topology();
-        let info = topology.disks.get(&disk).ok_or_else(|| RpcError::not_found(disk))?;
+        let info = topology
+            .disks
+            .get(&disk)
+            .ok_or_else(|| RpcError::not_found(disk))?;
         own_name(peer, info.node.as_str())
     }
 }

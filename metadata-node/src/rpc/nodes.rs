@@ -25,7 +25,11 @@ const MAP_TIMEOUT: Duration = Duration::from_secs(20);
 impl Service {
     /// Registers a data node and its disks. A registration that changes nothing is answered without a Raft
     /// entry.
-    pub(super) async fn register(&self, by: Actor, registration: Registration) -> Result<Response, RpcError> {
+    pub(super) async fn register(
+        &self,
+        by: Actor,
+        registration: Registration,
+    ) -> Result<Response, RpcError> {
         if let Some(disk) = registration.disks.iter().find(|d| !is_weight(d.weight)) {
             let reason = format!(
                 "disk {} has weight {}, but the weight must be between 1 and {MAX_WEIGHT}",
@@ -42,7 +46,8 @@ impl Service {
         let replaces = match self.refuse_clone(&registration) {
             Err(refused) if refused.code == ErrorCode::AlreadyExists => {
                 if self.liveness.refuse(&registration.node, Instant::now()) {
-                    self.record_clone(by, &registration.node, Some(registration.address)).await;
+                    self.record_clone(by, &registration.node, Some(registration.address))
+                        .await;
                 }
                 return Err(refused);
             }
@@ -51,33 +56,54 @@ impl Service {
         self.merge_revocations(&by, &registration).await?;
         self.liveness.admit(&registration.node);
         let older = self.older_copies(&registration);
-        let command = Command::Register { registration, replaces, older };
+        let command = Command::Register {
+            registration,
+            replaces,
+            older,
+        };
         self.proposer.propose_for(None, by, command).await
     }
 
     /// After a restore, reads the revocations in a data node's cluster map. The node registers before its first
     /// heartbeat replaces that map.
-    async fn merge_revocations(&self, by: &Actor, registration: &Registration) -> Result<(), RpcError> {
+    async fn merge_revocations(
+        &self,
+        by: &Actor,
+        registration: &Registration,
+    ) -> Result<(), RpcError> {
         let Registration { node, address, .. } = registration;
         if !self.state.counters().1.deletion_held || self.state.check_guarded_restores().is_err() {
             return Ok(());
         }
         self.must_lead()?;
         let request = MetadataRequest::GetTopology { known: 0 }.into();
-        let response =
-            self.endpoint.call(&Target::data(node, address), &request, MAP_TIMEOUT).await.map_err(
-                |error| {
-                    RpcError::new(
-                        ErrorCode::PreconditionFailed,
-                        format!("cannot read the revocations that {node} knows: {error}"),
-                    )
-                },
-            )?;
-        let Response::Topology(TopologyReply { topology: Some(map), .. }) = response else { return Ok(()) };
-        let missing = self.state.missing_revocations(map.decode().map_err(RpcError::internal)?.revoked);
+        let response = self
+            .endpoint
+            .call(&Target::data(node, address), &request, MAP_TIMEOUT)
+            .await
+            .map_err(|error| {
+                RpcError::new(
+                    ErrorCode::PreconditionFailed,
+                    format!("cannot read the revocations that {node} knows: {error}"),
+                )
+            })?;
+        let Response::Topology(TopologyReply {
+            topology: Some(map),
+            ..
+        }) = response
+        else {
+            return Ok(());
+        };
+        let missing = self
+            .state
+            .missing_revocations(map.decode().map_err(RpcError::internal)?.revoked);
         if !missing.is_empty() {
             self.proposer
-                .propose_for(None, by.clone(), Command::MergeRevocations(node.clone(), missing))
+                .propose_for(
+                    None,
+                    by.clone(),
+                    Command::MergeRevocations(node.clone(), missing),
+                )
                 .await?;
         }
         Ok(())
@@ -89,22 +115,43 @@ impl Service {
     /// At the same IP address, the old process cannot still be running. At the same host name it can, so its
     /// heartbeats must have stopped. Neither shortcut applies if the disks' start counters show that the
     /// registering process is the older one.
-    pub(super) fn refuse_clone(&self, registration: &Registration) -> Result<Option<[u8; 16]>, RpcError> {
-        let Registration { node, address, process, .. } = registration;
+    pub(super) fn refuse_clone(
+        &self,
+        registration: &Registration,
+    ) -> Result<Option<[u8; 16]>, RpcError> {
+        let Registration {
+            node,
+            address,
+            process,
+            ..
+        } = registration;
         let topology = self.state.topology();
         let runs = self.state.process_of(node);
-        let Some(known) = topology.nodes.get(node).filter(|_| runs.is_some_and(|runs| runs != *process))
+        let Some(known) = topology
+            .nodes
+            .get(node)
+            .filter(|_| runs.is_some_and(|runs| runs != *process))
         else {
             return Ok(runs);
         };
         let now = Instant::now();
-        let (same_address, is_ip) = (known.address == *address, matches!(address.host(), Host::Ip(_)));
+        let (same_address, is_ip) = (
+            known.address == *address,
+            matches!(address.host(), Host::Ip(_)),
+        );
         let unsure = || {
-            let reason = format!("cannot tell yet whether {node} is still running at {}", known.address);
+            let reason = format!(
+                "cannot tell yet whether {node} is still running at {}",
+                known.address
+            );
             Err(RpcError::new(ErrorCode::Busy, reason))
         };
         if same_address && self.state.starts_after(registration) {
-            let gone = if is_ip { Some(true) } else { self.liveness.has_gone(node, *process, now) };
+            let gone = if is_ip {
+                Some(true)
+            } else {
+                self.liveness.has_gone(node, *process, now)
+            };
             match gone {
                 Some(true) => return Ok(runs),
                 Some(false) => {}
@@ -125,8 +172,14 @@ impl Service {
 
     /// Records a duplicate process, so that the cluster status reports it even after it has exited.
     async fn record_clone(&self, by: Actor, node: &NodeName, address: Option<Address>) {
-        if self.state.is_news(node, address.as_ref(), self.clock.now_ms()) {
-            let command = Command::RecordClone { node: node.clone(), address };
+        if self
+            .state
+            .is_news(node, address.as_ref(), self.clock.now_ms())
+        {
+            let command = Command::RecordClone {
+                node: node.clone(),
+                address,
+            };
             if let Err(error) = self.proposer.propose_for(None, by, command).await {
                 tracing::warn!(
                     name: "failed_to_record_a_second_process",
@@ -142,20 +195,31 @@ impl Service {
     pub(super) fn older_copies(&self, registration: &Registration) -> Vec<DiskId> {
         let topology = self.state.topology();
         let (_, _, beats) = self.liveness.of(&registration.node, Instant::now());
-        let of_node = topology.disks.values().filter(|d| d.node == registration.node);
+        let of_node = topology
+            .disks
+            .values()
+            .filter(|d| d.node == registration.node);
         let is_older = |disk: &&DiskInfo| {
-            let comes = registration.disks.iter().find(|r| r.name.as_str() == disk.name);
+            let comes = registration
+                .disks
+                .iter()
+                .find(|r| r.name.as_str() == disk.name);
             let heard = beats.get(&disk.id);
-            comes
-                .zip(heard)
-                .is_some_and(|(comes, heard)| comes.incarnation == heard.incarnation && comes.end < heard.end)
+            comes.zip(heard).is_some_and(|(comes, heard)| {
+                comes.incarnation == heard.incarnation && comes.end < heard.end
+            })
         };
         of_node.filter(is_older).map(|disk| disk.id).collect()
     }
 
     /// Rejects a process other than the one registered under the node's name. Does a linearizable read before
     /// rejecting, since this member may not have applied the latest registration.
-    async fn check_process(&self, by: Actor, node: &NodeName, process: [u8; 16]) -> Result<(), RpcError> {
+    async fn check_process(
+        &self,
+        by: Actor,
+        node: &NodeName,
+        process: [u8; 16],
+    ) -> Result<(), RpcError> {
         if self.state.process_of(node) == Some(process) {
             return Ok(());
         }
@@ -174,11 +238,17 @@ impl Service {
                          joins",
                 ))
             }
-            None => Err(RpcError::not_found(format!("data node {node}; it must register first"))),
+            None => Err(RpcError::not_found(format!(
+                "data node {node}; it must register first"
+            ))),
         }
     }
 
-    pub(super) async fn heartbeat(&self, by: Actor, heartbeat: Heartbeat) -> Result<Response, RpcError> {
+    pub(super) async fn heartbeat(
+        &self,
+        by: Actor,
+        heartbeat: Heartbeat,
+    ) -> Result<Response, RpcError> {
         self.must_lead()?;
         bounded(heartbeat.disks.len() * (MAX_LIST / MAX_DISKS_PER_NODE))?;
         let topology = self.state.topology();
@@ -187,9 +257,12 @@ impl Service {
             return Err(RpcError::not_found(what));
         }
         self.clock.hear(heartbeat.node.as_str(), heartbeat.now_ms);
-        self.check_process(by, &heartbeat.node, heartbeat.process).await?;
+        self.check_process(by, &heartbeat.node, heartbeat.process)
+            .await?;
         let disks: Vec<DiskId> = heartbeat.disks.iter().map(|d| d.disk).collect();
-        let (feed_epoch, feed) = self.state.feed((heartbeat.feed_epoch, heartbeat.feed), &disks);
+        let (feed_epoch, feed) = self
+            .state
+            .feed((heartbeat.feed_epoch, heartbeat.feed), &disks);
         if feed_epoch == NO_EPOCH {
             return Err(RpcError::new(
                 ErrorCode::Busy,
@@ -201,14 +274,32 @@ impl Service {
         let same_life = heartbeat.topology_epoch == feed_epoch;
         let (known, heartbeat_feed) = (heartbeat.topology, heartbeat.feed);
         self.liveness.hear(heartbeat, Instant::now());
-        let changes = if same_life { self.state.map_changes(known) } else { None };
-        let (topology, level) =
-            (self.topology(if changes.is_some() { u64::MAX } else { known }), self.repairer.level());
+        let changes = if same_life {
+            self.state.map_changes(known)
+        } else {
+            None
+        };
+        let (topology, level) = (
+            self.topology(if changes.is_some() { u64::MAX } else { known }),
+            self.repairer.level(),
+        );
         // A full map may fill the message, so defer the commit feed to the next heartbeat, which follows
         // immediately.
-        let feed = if topology.topology.is_some() { feed.put_off(heartbeat_feed) } else { feed };
+        let feed = if topology.topology.is_some() {
+            feed.put_off(heartbeat_feed)
+        } else {
+            feed
+        };
         let upload_grace_ms = self.upload_grace_ms;
-        let reply = HeartbeatReply { topology, changes, feed, feed_epoch, work, level, upload_grace_ms };
+        let reply = HeartbeatReply {
+            topology,
+            changes,
+            feed,
+            feed_epoch,
+            work,
+            level,
+            upload_grace_ms,
+        };
         Ok(Response::Heartbeat(reply))
     }
 
@@ -225,18 +316,29 @@ impl Service {
         doubted: Vec<DoubtedPiece>,
     ) -> Result<Response, RpcError> {
         self.reads.wait().await?;
-        let mut asked: Vec<PoolChunk> =
-            chunks.into_iter().map(|(pool, chunk)| PoolChunk { pool, chunk }).collect();
+        let mut asked: Vec<PoolChunk> = chunks
+            .into_iter()
+            .map(|(pool, chunk)| PoolChunk { pool, chunk })
+            .collect();
         for piece in doubted {
-            if self.state.contradicts(&piece).map_err(|e| store_failed(&e))? {
+            if self
+                .state
+                .contradicts(&piece)
+                .map_err(|e| store_failed(&e))?
+            {
                 asked.push(piece.key);
             }
         }
-        let unreported = self.state.unreported(disk, &asked).map_err(|e| store_failed(&e))?;
+        let unreported = self
+            .state
+            .unreported(disk, &asked)
+            .map_err(|e| store_failed(&e))?;
         if unreported.is_empty() {
             return Ok(Response::Done);
         }
         let chunks = unreported.into_iter().map(|c| (c.pool, c.chunk)).collect();
-        self.proposer.propose_for(None, by, Command::ReportBad { disk, chunks }).await
+        self.proposer
+            .propose_for(None, by, Command::ReportBad { disk, chunks })
+            .await
     }
 }

@@ -46,19 +46,24 @@ impl Service {
         let operate = match operation {
             Operation::Drain(place) => {
                 let disks = disks_at(&topology, &place)?;
-                self.start_job(&topology, JobKind::Drain, place.to_string(), disks, None).await?
+                self.start_job(&topology, JobKind::Drain, place.to_string(), disks, None)
+                    .await?
             }
             Operation::Replace { old, new } => self.replace(&topology, &old, &new).await?,
-            Operation::Undrain(place) => {
-                Operate::Undrain { what: place.to_string(), disks: disks_at(&topology, &place)? }
-            }
+            Operation::Undrain(place) => Operate::Undrain {
+                what: place.to_string(),
+                disks: disks_at(&topology, &place)?,
+            },
             Operation::Job { number, change } => Operate::ChangeJob { number, change },
-            Operation::Maintenance { node, for_ms, force } => {
-                self.maintenance(&topology, node, for_ms, force)?
-            }
-            Operation::Layout(LayoutChange::Stage { disk, weight }) => {
-                Operate::StageWeight { disk: disk_at(&topology, &disk)?, weight }
-            }
+            Operation::Maintenance {
+                node,
+                for_ms,
+                force,
+            } => self.maintenance(&topology, node, for_ms, force)?,
+            Operation::Layout(LayoutChange::Stage { disk, weight }) => Operate::StageWeight {
+                disk: disk_at(&topology, &disk)?,
+                weight,
+            },
             Operation::Layout(LayoutChange::Apply { version }) => {
                 self.check_layout(version).await?;
                 Operate::ApplyLayout { version }
@@ -67,19 +72,21 @@ impl Service {
             Operation::Layout(LayoutChange::Accept { node }) => Operate::StageWaiting { node },
             Operation::Mute { code, .. } if !finding_codes().contains(&code.as_str()) => {
                 let reason = format!("health check with the code {code}");
-                return Err(
-                    RpcError::not_found(reason).hint(format!("valid codes: {}", finding_codes().join(", ")))
-                );
+                return Err(RpcError::not_found(reason)
+                    .hint(format!("valid codes: {}", finding_codes().join(", "))));
             }
-            Operation::Mute { code, for_ms } => {
-                Operate::Mute { code, until_ms: until(self.clock.now_ms(), for_ms)? }
-            }
-            Operation::Forget(place) => {
-                Operate::Forget { what: place.to_string(), disk: disk_at(&topology, &place)? }
-            }
-            Operation::Release(place) => {
-                Operate::Release { what: place.to_string(), disk: disk_at(&topology, &place)? }
-            }
+            Operation::Mute { code, for_ms } => Operate::Mute {
+                code,
+                until_ms: until(self.clock.now_ms(), for_ms)?,
+            },
+            Operation::Forget(place) => Operate::Forget {
+                what: place.to_string(),
+                disk: disk_at(&topology, &place)?,
+            },
+            Operation::Release(place) => Operate::Release {
+                what: place.to_string(),
+                disk: disk_at(&topology, &place)?,
+            },
             Operation::RaiseFeatureLevel(level) => {
                 self.check_members_support_level(level)?;
                 Operate::RaiseFeatureLevel(level)
@@ -99,16 +106,29 @@ impl Service {
         successor: Option<DiskId>,
     ) -> Result<Operate, RpcError> {
         let based_on = self.state.counters().1.jobs;
-        let DrainPreview { slots, bytes, stuck } = self.preview(topology, &disks).await?;
+        let DrainPreview {
+            slots,
+            bytes,
+            stuck,
+        } = self.preview(topology, &disks).await?;
         if stuck > 0 {
             let reason = format!(
                 "{stuck} of the {slots} slots on {what} cannot be moved: no other disk can take them \
                      under the zone rule"
             );
-            return Err(RpcError::new(ErrorCode::Unsafe, reason)
-                .hint("add a node in that zone, or add capacity to the other nodes; see `wmall node ls`"));
+            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
+                "add a node in that zone, or add capacity to the other nodes; see `wmall node ls`",
+            ));
         }
-        Ok(Operate::StartJob { kind, what, disks, successor, slots, bytes, based_on })
+        Ok(Operate::StartJob {
+            kind,
+            what,
+            disks,
+            successor,
+            slots,
+            bytes,
+            based_on,
+        })
     }
 
     /// Builds the command that replaces disk `old` with `new`. The new disk must be at least as large,
@@ -122,7 +142,10 @@ impl Service {
         let (from, to) = (disk_at(topology, old)?, disk_at(topology, new)?);
         let refused = |reason: String| Err(RpcError::new(ErrorCode::Unsafe, reason));
         if from == to {
-            return Err(RpcError::new(ErrorCode::BadRequest, "a disk cannot replace itself"));
+            return Err(RpcError::new(
+                ErrorCode::BadRequest,
+                "a disk cannot replace itself",
+            ));
         }
         let (before, after) = (&topology.disks[&from], &topology.disks[&to]);
         if after.max_bytes < before.max_bytes {
@@ -138,14 +161,23 @@ impl Service {
             });
         }
         if after.draining || !after.is_trusted() || self.silent(topology).contains(&to) {
-            return refused(format!("{new} cannot accept data: it is draining, quarantined or unresponsive"));
+            return refused(format!(
+                "{new} cannot accept data: it is draining, quarantined or unresponsive"
+            ));
         }
         let (of_old, of_new) = (topology.node_of(from), topology.node_of(to));
         if of_old.map(|n| &n.zone) != of_new.map(|n| &n.zone) {
             tracing::info!(name: "the_successor_is_in_another_zone_rows_that_it_can_t_take_go_elsewhere", %old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
                  disks");
         }
-        self.start_job(topology, JobKind::Replace, format!("{old} by {new}"), vec![from], Some(to)).await
+        self.start_job(
+            topology,
+            JobKind::Replace,
+            format!("{old} by {new}"),
+            vec![from],
+            Some(to),
+        )
+        .await
     }
 
     /// Builds the command that starts or ends maintenance of a node. Unless `force` is set, rejects
@@ -162,7 +194,9 @@ impl Service {
         }
         let until_ms = until(self.clock.now_ms(), for_ms)?;
         if until_ms.is_some() && !force {
-            let view = self.status.without(&BTreeSet::from([node.clone()]), Instant::now());
+            let view = self
+                .status
+                .without(&BTreeSet::from([node.clone()]), Instant::now());
             let view = view.map_err(RpcError::internal)?;
             let unread = |grades: &GradeCounts| grades.unavailable + grades.lost;
             let more = unread(&view.without).saturating_sub(unread(&view.now));
@@ -185,12 +219,21 @@ impl Service {
                 .hint("`wmall upgrade status` shows the release of every node"))
         };
         if level > Release::own().newest_level {
-            return unsafe_with(format!("the metadata leader does not support feature level {level}"));
+            return unsafe_with(format!(
+                "the metadata leader does not support feature level {level}"
+            ));
         }
         for member in self.status.members(Instant::now()) {
             let name = &member.name;
-            match member.release.filter(|_| member.silent_ms <= MEMBER_SILENT_MS) {
-                None => return unsafe_with(format!("{name} is not responding, so its release is unknown")),
+            match member
+                .release
+                .filter(|_| member.silent_ms <= MEMBER_SILENT_MS)
+            {
+                None => {
+                    return unsafe_with(format!(
+                        "{name} is not responding, so its release is unknown"
+                    ));
+                }
                 Some(release) => {
                     if let Some(reason) = release.lacks(name, level) {
                         return unsafe_with(reason);
@@ -209,28 +252,60 @@ impl Service {
                 "with this layout, {} slots would have no disk that satisfies the zone rule",
                 view.stuck
             );
-            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("see `wmall layout show` for details"));
+            return Err(RpcError::new(ErrorCode::Unsafe, reason)
+                .hint("see `wmall layout show` for details"));
         }
         Ok(())
     }
 
-    async fn preview(&self, topology: &Arc<Topology>, disks: &[DiskId]) -> Result<DrainPreview, RpcError> {
+    async fn preview(
+        &self,
+        topology: &Arc<Topology>,
+        disks: &[DiskId],
+    ) -> Result<DrainPreview, RpcError> {
         let (repairer, map) = (self.repairer.clone(), topology.clone());
         let drained: BTreeSet<DiskId> = disks.iter().copied().collect();
         let previewing = move || preview_drain(&repairer.snapshot(&map, Instant::now()), &drained);
-        tokio::task::spawn_blocking(previewing).await.map_err(RpcError::internal)
+        tokio::task::spawn_blocking(previewing)
+            .await
+            .map_err(RpcError::internal)
     }
 
     pub(crate) async fn drain_view(&self, place: &NodeOrDisk) -> Result<DrainView, RpcError> {
         self.reads.wait().await?;
         let topology = self.state.topology();
         let disks = disks_at(&topology, place)?;
-        let DrainPreview { slots, bytes, stuck } = self.preview(&topology, &disks).await?;
-        let draining = disks.iter().all(|d| topology.disks.get(d).is_some_and(|d| d.draining));
-        let leaving = disks.iter().map(|disk| slots_and_sources(&topology, *disk).1).sum();
-        let active = self.state.jobs().into_iter().filter(|j| !j.state.has_ended());
-        let job = active.rev().find(|j| disks.iter().all(|d| j.disks.contains(d))).map(|j| j.number);
-        Ok(DrainView { what: place.to_string(), job, disks, draining, slots, leaving, bytes, stuck })
+        let DrainPreview {
+            slots,
+            bytes,
+            stuck,
+        } = self.preview(&topology, &disks).await?;
+        let draining = disks
+            .iter()
+            .all(|d| topology.disks.get(d).is_some_and(|d| d.draining));
+        let leaving = disks
+            .iter()
+            .map(|disk| slots_and_sources(&topology, *disk).1)
+            .sum();
+        let active = self
+            .state
+            .jobs()
+            .into_iter()
+            .filter(|j| !j.state.has_ended());
+        let job = active
+            .rev()
+            .find(|j| disks.iter().all(|d| j.disks.contains(d)))
+            .map(|j| j.number);
+        Ok(DrainView {
+            what: place.to_string(),
+            job,
+            disks,
+            draining,
+            slots,
+            leaving,
+            bytes,
+            stuck,
+        })
     }
 
     /// Returns all jobs with their progress, newest first.
@@ -250,7 +325,10 @@ impl Service {
         let (topology, draft) = (self.state.topology(), self.state.draft());
         let weights: BTreeMap<DiskId, u32> = draft.weights.iter().copied().collect();
         let zoned: BTreeMap<NodeName, ZoneName> = draft.zones.iter().cloned().collect();
-        let drafted = Drafted { weights: weights.clone(), zones: zoned.clone() };
+        let drafted = Drafted {
+            weights: weights.clone(),
+            zones: zoned.clone(),
+        };
         let (repairer, map) = (self.repairer.clone(), topology.clone());
         let previewing = move || {
             let snapshot = repairer.snapshot(&map, Instant::now());
@@ -262,11 +340,15 @@ impl Service {
             }
             preview
         };
-        let preview = tokio::task::spawn_blocking(previewing).await.map_err(RpcError::internal)?;
+        let preview = tokio::task::spawn_blocking(previewing)
+            .await
+            .map_err(RpcError::internal)?;
         let mut zones: BTreeMap<_, (u64, u64)> = BTreeMap::new();
         let mut disks = Vec::new();
         for disk in topology.disks.values() {
-            let Some(node) = topology.nodes.get(&disk.node) else { continue };
+            let Some(node) = topology.nodes.get(&disk.node) else {
+                continue;
+            };
             let change = preview.disks.get(&disk.id).cloned().unwrap_or_default();
             let draft_zone = zoned.get(&node.name).unwrap_or(&node.zone).clone();
             let zone = zones.entry(draft_zone.clone()).or_default();
@@ -293,7 +375,10 @@ impl Service {
             disks,
             slots: preview.slots,
             bytes: preview.bytes,
-            zones: zones.into_iter().map(|(zone, (comes, goes))| (zone, comes, goes)).collect(),
+            zones: zones
+                .into_iter()
+                .map(|(zone, (comes, goes))| (zone, comes, goes))
+                .collect(),
             stuck: preview.stuck,
         })
     }
@@ -339,7 +424,9 @@ fn disks_at(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcE
     }
     let disks: Vec<DiskId> = topology.disks_at(place).iter().map(|d| d.id).collect();
     if disks.is_empty() {
-        return Err(RpcError::not_found(format!("disk {place}")).hint("`wmall disk ls` lists all disks"));
+        return Err(
+            RpcError::not_found(format!("disk {place}")).hint("`wmall disk ls` lists all disks")
+        );
     }
     Ok(disks)
 }

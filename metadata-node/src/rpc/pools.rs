@@ -19,10 +19,13 @@ impl Service {
         scheme: Scheme,
         pg_bits: u8,
     ) -> Result<Response, RpcError> {
-        let scheme = scheme.validate().map_err(|e| RpcError::new(ErrorCode::OutOfBounds, e.to_string()))?;
+        let scheme = scheme
+            .validate()
+            .map_err(|e| RpcError::new(ErrorCode::OutOfBounds, e.to_string()))?;
         if pg_bits > MAX_PG_BITS {
-            let reason =
-                format!("the pool would have 2^{pg_bits} placement groups, but the limit is 2^{MAX_PG_BITS}");
+            let reason = format!(
+                "the pool would have 2^{pg_bits} placement groups, but the limit is 2^{MAX_PG_BITS}"
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         self.check_map_size(&name, scheme, pg_bits)?;
@@ -39,15 +42,27 @@ impl Service {
                 RpcError::new(ErrorCode::TooFewNodes, e.to_string())
                     .hint("add data nodes, or choose a scheme with fewer pieces")
             })?;
-            let command =
-                Command::CreatePool { name: name.clone(), scheme, pg_bits, rows, based_on: topology.version };
-            match self.proposer.propose_act(Some(request), by.clone(), command).await {
+            let command = Command::CreatePool {
+                name: name.clone(),
+                scheme,
+                pg_bits,
+                rows,
+                based_on: topology.version,
+            };
+            match self
+                .proposer
+                .propose_act(Some(request), by.clone(), command)
+                .await
+            {
                 Err(error) if error.code == ErrorCode::Busy => {}
                 answer => return answer,
             }
         }
-        Err(RpcError::new(ErrorCode::Busy, "cannot create the pool because the cluster map keeps changing")
-            .hint("try again"))
+        Err(RpcError::new(
+            ErrorCode::Busy,
+            "cannot create the pool because the cluster map keeps changing",
+        )
+        .hint("try again"))
     }
 
     /// Returns the disks eligible for a new pool's replica sets. This includes a disk that was down and is
@@ -55,12 +70,23 @@ impl Service {
     pub(super) fn candidates(&self, topology: &Topology) -> Vec<Candidate> {
         let candidate = |disk: &DiskInfo| {
             let zone = topology.nodes.get(&disk.node)?.zone.clone();
-            Some(Candidate { disk: disk.id, node: disk.node.clone(), zone, weight: disk.weight })
+            Some(Candidate {
+                disk: disk.id,
+                node: disk.node.clone(),
+                zone,
+                weight: disk.weight,
+            })
         };
-        let answers =
-            |d: &DiskInfo| d.down_since_ms.is_none() || self.repairer.is_reported_healthy(topology, d.id);
+        let answers = |d: &DiskInfo| {
+            d.down_since_ms.is_none() || self.repairer.is_reported_healthy(topology, d.id)
+        };
         let believed = |d: &&DiskInfo| !d.draining && d.is_trusted() && answers(d);
-        topology.disks.values().filter(believed).filter_map(candidate).collect()
+        topology
+            .disks
+            .values()
+            .filter(believed)
+            .filter_map(candidate)
+            .collect()
     }
 
     /// Rejects a pool that would make the cluster map too large for one message.
@@ -76,7 +102,11 @@ impl Service {
         if topology.pools.values().any(|t| t.pool.name == *name) {
             return Ok(());
         }
-        let there: usize = topology.pools.values().map(|t| bytes(t.rows.len(), t.pool.scheme)).sum();
+        let there: usize = topology
+            .pools
+            .values()
+            .map(|t| bytes(t.rows.len(), t.pool.scheme))
+            .sum();
         let wanted = there + bytes(1 << pg_bits, scheme);
         if wanted <= MAX_ROWS_BYTES {
             return Ok(());

@@ -25,13 +25,19 @@ impl Service {
         let suspects = leads.then(|| self.liveness.silent_nodes(&topology, Instant::now()));
         let news = topology.version > known;
         let topology = news.then(|| self.state.encoded_map());
-        TopologyReply { topology, suspects, now_ms: self.clock.reportable_ms().unwrap_or(0) }
+        TopologyReply {
+            topology,
+            suspects,
+            now_ms: self.clock.reportable_ms().unwrap_or(0),
+        }
     }
 
     fn holdings(&self) -> Holdings {
         let (topology, held) = (self.state.topology(), self.state.held_bytes());
-        let (silent, (tally, challenges)) =
-            (self.liveness.silent(&topology, Instant::now()), self.liveness.challenges());
+        let (silent, (tally, challenges)) = (
+            self.liveness.silent(&topology, Instant::now()),
+            self.liveness.challenges(),
+        );
         let disks = topology.disks.values().map(|disk| DiskHolding {
             node: disk.node.clone(),
             key: disk.public_key,
@@ -40,10 +46,17 @@ impl Service {
             is_quarantined: !disk.is_trusted(),
             challenges: challenges.get(&disk.id).copied().unwrap_or_default(),
         });
-        Holdings { tally, disks: disks.collect() }
+        Holdings {
+            tally,
+            disks: disks.collect(),
+        }
     }
 
-    pub(super) async fn read(&self, linearizable: bool, query: &Query) -> Result<Response, RpcError> {
+    pub(super) async fn read(
+        &self,
+        linearizable: bool,
+        query: &Query,
+    ) -> Result<Response, RpcError> {
         if matches!(
             query,
             Query::Drain(_)
@@ -68,9 +81,9 @@ impl Service {
             Query::Holdings => Some(QueryReply::Holdings(self.holdings())),
             Query::Layout => Some(QueryReply::Layout(self.layout_view().await?)),
             Query::Stop(nodes) => Some(QueryReply::Stop(self.stop_view(nodes.clone()).await?)),
-            Query::CapacityPlan(plan) => {
-                Some(QueryReply::CapacityPlan(self.status.plan(plan, Instant::now())?))
-            }
+            Query::CapacityPlan(plan) => Some(QueryReply::CapacityPlan(
+                self.status.plan(plan, Instant::now())?,
+            )),
             _ => None,
         };
         if let Some(reply) = planned {
@@ -85,7 +98,9 @@ impl Service {
         }
         let silent = match query {
             // Only these queries depend on which nodes are unresponsive, which only the leader knows.
-            Query::Chunk(_) | Query::Grades(_) | Query::Groups { .. } => self.silent(&self.state.topology()),
+            Query::Chunk(_) | Query::Grades(_) | Query::Groups { .. } => {
+                self.silent(&self.state.topology())
+            }
             _ => UnavailableDisks::new(),
         };
         // These queries scan placement groups or objects, so keep them off the async worker threads.
@@ -93,7 +108,9 @@ impl Service {
             Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) => {
                 let (state, query) = (self.state.clone(), query.clone());
                 let walking = move || state.query(&query, &silent);
-                tokio::task::spawn_blocking(walking).await.map_err(RpcError::internal)?
+                tokio::task::spawn_blocking(walking)
+                    .await
+                    .map_err(RpcError::internal)?
             }
             query => self.state.query(query, &silent),
         };
@@ -110,8 +127,11 @@ impl Service {
             upkeep = upkeep.for_viewers();
         } else if !role.is_privileged() {
             let scopes = self.scopes(caller)?;
-            let may_see =
-                |bucket: &BucketName| scopes.iter().any(|scope| scope.allows(Some(bucket), Access::Read));
+            let may_see = |bucket: &BucketName| {
+                scopes
+                    .iter()
+                    .any(|scope| scope.allows(Some(bucket), Access::Read))
+            };
             upkeep.moves.retain(|job| may_see(&job.request.bucket));
             upkeep.stalled.retain(|(bucket, _)| may_see(bucket));
             upkeep.mirrors.retain(|mirror| may_see(&mirror.bucket));
@@ -128,13 +148,19 @@ impl Service {
         } else {
             status.links.latest()
         };
-        let walking = move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
-        tokio::task::spawn_blocking(walking).await.map_err(RpcError::internal)?
+        let walking =
+            move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
+        tokio::task::spawn_blocking(walking)
+            .await
+            .map_err(RpcError::internal)?
     }
 
     pub(super) async fn cluster_status(&self) -> Result<Response, RpcError> {
         self.reads.wait().await?;
-        let status = self.status.compute(Instant::now()).map_err(|e| store_failed(&e))?;
+        let status = self
+            .status
+            .compute(Instant::now())
+            .map_err(|e| store_failed(&e))?;
         Ok(Response::Status(Box::new(status)))
     }
 
@@ -144,7 +170,11 @@ impl Service {
         let file = match self.record_snapshot(by, local).await {
             Ok(()) => {
                 replier
-                    .reporting(self.backups.snapshots.reporting(self.backups.export(self.state.clone())))
+                    .reporting(
+                        self.backups
+                            .snapshots
+                            .reporting(self.backups.export(self.state.clone())),
+                    )
                     .await
             }
             Err(error) => Err(error),
@@ -159,16 +189,27 @@ impl Service {
     /// Records a snapshot download in the audit log. A `local` snapshot is allowed without an audit entry if
     /// there is no working leader.
     pub(super) async fn record_snapshot(&self, by: Actor, local: bool) -> Result<(), RpcError> {
-        let act = Command::Note { act: "meta snapshot save".into() };
+        let act = Command::Note {
+            act: "meta snapshot save".into(),
+        };
         match self.proposer.propose_act(None, by.clone(), act).await {
-            Err(RpcError { code: ErrorCode::NotLeader, hint, .. }) if local && !hint.is_empty() => {
-                let reason =
-                    format!("this member follows the leader {hint}, which has all of its committed metadata");
-                Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint("omit --local, or try again"))
+            Err(RpcError {
+                code: ErrorCode::NotLeader,
+                hint,
+                ..
+            }) if local && !hint.is_empty() => {
+                let reason = format!(
+                    "this member follows the leader {hint}, which has all of its committed metadata"
+                );
+                Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
+                    .hint("omit --local, or try again"))
             }
             Err(error)
                 if local
-                    && matches!(error.code, ErrorCode::NotLeader | ErrorCode::NoQuorum | ErrorCode::Busy) =>
+                    && matches!(
+                        error.code,
+                        ErrorCode::NotLeader | ErrorCode::NoQuorum | ErrorCode::Busy
+                    ) =>
             {
                 tracing::warn!(
                     name: "a_snapshot_is_sent_without_a_line_in_the_audit_log",

@@ -19,7 +19,10 @@ impl Refusals {
     /// Returns whether a denial of `by` should go into the audit log, and counts it if so.
     pub(crate) fn admit(&self, by: &Actor, now: Instant) -> bool {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        while noted.pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AUDIT_INTERVAL).is_some() {}
+        while noted
+            .pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AUDIT_INTERVAL)
+            .is_some()
+        {}
         if noted.len() >= MOST || noted.iter().any(|(known, _)| known == by) {
             return false;
         }
@@ -38,10 +41,15 @@ mod tests {
     fn denials_are_audited_once_per_principal_and_ten_per_minute() {
         let (refusals, begun) = (Refusals::default(), Instant::now());
         let admit = |name: String, second| {
-            let by = Actor { role: Role::Client, name: name.parse().unwrap() };
+            let by = Actor {
+                role: Role::Client,
+                name: name.parse().unwrap(),
+            };
             refusals.admit(&by, begun + Duration::from_secs(second))
         };
-        let noted: Vec<bool> = [0, 1, 59, 60].map(|second| admit("mallory".into(), second)).to_vec();
+        let noted: Vec<bool> = [0, 1, 59, 60]
+            .map(|second| admit("mallory".into(), second))
+            .to_vec();
         assert_eq!(noted, [true, false, false, true]);
         let others = (0..20).filter(|n| admit(format!("other-{n}"), 61)).count();
         assert_eq!(others, MOST - 1);

@@ -18,10 +18,21 @@ enum Wanted<'a> {
     On(Permission, &'a str),
 }
 
-fn on_version(version: &VersionRef, latest: Permission, by_id: Permission) -> (&BucketName, Wanted<'_>) {
+fn on_version(
+    version: &VersionRef,
+    latest: Permission,
+    by_id: Permission,
+) -> (&BucketName, Wanted<'_>) {
     (
         &version.bucket,
-        Wanted::On(if version.version.is_some() { by_id } else { latest }, version.name.as_str()),
+        Wanted::On(
+            if version.version.is_some() {
+                by_id
+            } else {
+                latest
+            },
+            version.name.as_str(),
+        ),
     )
 }
 
@@ -31,16 +42,26 @@ fn wanted_by_query(query: &Query) -> Option<(&BucketName, Wanted<'_>)> {
             (bucket, Wanted::Anything)
         }
         Query::Described(bucket, name) => (bucket, Wanted::On(Permission::Read, name.as_str())),
-        Query::Inspect { versions, .. } => {
-            on_version(versions.first()?, Permission::Read, Permission::ReadVersions)
-        }
+        Query::Inspect { versions, .. } => on_version(
+            versions.first()?,
+            Permission::Read,
+            Permission::ReadVersions,
+        ),
         Query::Tagged { bucket, prefix, .. } => (bucket, Wanted::On(Permission::List, prefix)),
         Query::Versions(listing) => {
-            let permission = if listing.with_history { Permission::ListVersions } else { Permission::List };
+            let permission = if listing.with_history {
+                Permission::ListVersions
+            } else {
+                Permission::List
+            };
             (&listing.bucket, Wanted::On(permission, &listing.prefix))
         }
-        Query::Permits(bucket, name, permission) => (bucket, Wanted::On(*permission, name.as_str())),
-        Query::Multiparts { bucket, prefix, .. } => (bucket, Wanted::On(Permission::ListUploads, prefix)),
+        Query::Permits(bucket, name, permission) => {
+            (bucket, Wanted::On(*permission, name.as_str()))
+        }
+        Query::Multiparts { bucket, prefix, .. } => {
+            (bucket, Wanted::On(Permission::ListUploads, prefix))
+        }
         Query::Parts { bucket, upload, .. } | Query::PartFile(bucket, upload, _) => {
             (bucket, Wanted::On(Permission::Write, upload.name.as_str()))
         }
@@ -52,28 +73,35 @@ fn wanted_by(request: &MetadataRequest) -> Option<(&BucketName, Wanted<'_>)> {
     match request {
         MetadataRequest::Read { query, .. } => wanted_by_query(query),
         // Only a scope lets a caller make data undeletable.
-        MetadataRequest::StoreVersion { properties, .. } if properties.lock != ObjectLock::default() => None,
+        MetadataRequest::StoreVersion { properties, .. }
+            if properties.lock != ObjectLock::default() =>
+        {
+            None
+        }
         MetadataRequest::Commit { commit, .. }
         | MetadataRequest::Store { commit, .. }
         | MetadataRequest::StoreVersion { commit, .. } => match commit {
             CommitRequest::Part { bucket, .. } => {
                 Some((bucket.as_ref()?, Wanted::Somewhere(Permission::Write)))
             }
-            CommitRequest::File { object, .. } => {
-                object.as_ref().map(|(bucket, name)| (bucket, Wanted::On(Permission::Write, name.as_str())))
-            }
+            CommitRequest::File { object, .. } => object
+                .as_ref()
+                .map(|(bucket, name)| (bucket, Wanted::On(Permission::Write, name.as_str()))),
         },
         MetadataRequest::Name { command, .. } => match command {
-            NameCommand::BeginMultipart(bucket, name, ..) | NameCommand::AbortMultipart(bucket, name, _) => {
+            NameCommand::BeginMultipart(bucket, name, ..)
+            | NameCommand::AbortMultipart(bucket, name, _) => {
                 Some((bucket, Wanted::On(Permission::Write, name.as_str())))
             }
-            NameCommand::Version(version, VersionChange::Delete { bypass: false, .. }) => {
-                Some(on_version(version, Permission::Delete, Permission::DeleteVersions))
-            }
+            NameCommand::Version(version, VersionChange::Delete { bypass: false, .. }) => Some(
+                on_version(version, Permission::Delete, Permission::DeleteVersions),
+            ),
             // Tags can make a lifecycle rule delete a version.
-            NameCommand::Version(version, VersionChange::Tags(_)) => {
-                Some(on_version(version, Permission::Write, Permission::DeleteVersions))
-            }
+            NameCommand::Version(version, VersionChange::Tags(_)) => Some(on_version(
+                version,
+                Permission::Write,
+                Permission::DeleteVersions,
+            )),
             _ => None,
         },
         _ => None,
@@ -82,15 +110,29 @@ fn wanted_by(request: &MetadataRequest) -> Option<(&BucketName, Wanted<'_>)> {
 
 impl Service {
     /// Fails with `NotFound` if the request's bucket does not exist, as S3 does.
-    pub(super) fn has_right(&self, caller: &Caller, request: &MetadataRequest) -> Result<bool, RpcError> {
-        let Some((bucket, wanted)) = wanted_by(request) else { return Ok(false) };
+    pub(super) fn has_right(
+        &self,
+        caller: &Caller,
+        request: &MetadataRequest,
+    ) -> Result<bool, RpcError> {
+        let Some((bucket, wanted)) = wanted_by(request) else {
+            return Ok(false);
+        };
         self.state.is_public(bucket).map_err(query_failed)?;
-        let mut rights = self.state.rights(bucket, caller.key_user()).map_err(|e| store_failed(&e))?;
+        let mut rights = self
+            .state
+            .rights(bucket, caller.key_user())
+            .map_err(|e| store_failed(&e))?;
         if let Via::Key(id, _) = &caller.via {
             let limits = self.state.key_limits(id).map_err(|e| store_failed(&e))?;
-            for right in rights.iter_mut().filter(|right| right.user.is_some() && !limits.is_empty()) {
+            for right in rights
+                .iter_mut()
+                .filter(|right| right.user.is_some() && !limits.is_empty())
+            {
                 right.permissions.retain(|permission| {
-                    limits.iter().any(|limit| limit.allows(Some(bucket), permission.access()))
+                    limits
+                        .iter()
+                        .any(|limit| limit.allows(Some(bucket), permission.access()))
                 });
             }
         }

@@ -73,7 +73,10 @@ impl SignatureCache {
             memory.key(public_key)?
         };
         if !signed.1.verify(&key) {
-            let reason = format!("{}: the receipt's signature is invalid", receipt.receipt.disk);
+            let reason = format!(
+                "{}: the receipt's signature is invalid",
+                receipt.receipt.disk
+            );
             return Err(RpcError::new(ErrorCode::BadReceipt, reason));
         }
         self.memory().remember(signed);
@@ -121,9 +124,26 @@ mod tests {
         };
         refused(&batch[0], CLUSTER, VerificationKey::from(&other).into());
         refused(&batch[0], ClusterId([2; 16]), public);
-        refused(&SignedReceipt { receipt: receipt(3), ..batch[0].clone() }, CLUSTER, public);
-        let of_another = Receipt { disk: DiskId(4), ..receipt(1) };
-        refused(&SignedReceipt { receipt: of_another, ..batch[0].clone() }, CLUSTER, public);
+        refused(
+            &SignedReceipt {
+                receipt: receipt(3),
+                ..batch[0].clone()
+            },
+            CLUSTER,
+            public,
+        );
+        let of_another = Receipt {
+            disk: DiskId(4),
+            ..receipt(1)
+        };
+        refused(
+            &SignedReceipt {
+                receipt: of_another,
+                ..batch[0].clone()
+            },
+            CLUSTER,
+            public,
+        );
         let mut signature = batch[0].clone();
         signature.signature.signature[40] ^= 1;
         refused(&signature, CLUSTER, public);
@@ -139,6 +159,9 @@ mod tests {
             memory.remember((public, signed));
             memory.remember((public, signed));
         }
-        assert_eq!((memory.good.len(), memory.order.len()), (REMEMBERED, REMEMBERED));
+        assert_eq!(
+            (memory.good.len(), memory.order.len()),
+            (REMEMBERED, REMEMBERED)
+        );
     }
 }

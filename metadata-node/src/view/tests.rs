@@ -27,16 +27,31 @@ type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 fn entry(index: u64) -> (LogId<u64>, Bytes) {
     let item = |n: u64| {
         let name = NodeName::new(format!("user-{}", index * 100 + n)).unwrap();
-        let command = Command::SetScopes(User { name, scopes: vec!["b:read".parse().unwrap()] });
-        Envelope { request: None, by: None, command }
+        let command = Command::SetScopes(User {
+            name,
+            scopes: vec!["b:read".parse().unwrap()],
+        });
+        Envelope {
+            request: None,
+            by: None,
+            command,
+        }
     };
-    let batch = Batch { now_ms: index, items: (0..100).map(item).collect() };
-    (LogId::new(CommittedLeaderId::new(1, 1), index), codec::encode(&batch).into())
+    let batch = Batch {
+        now_ms: index,
+        items: (0..100).map(item).collect(),
+    };
+    (
+        LogId::new(CommittedLeaderId::new(1, 1), index),
+        codec::encode(&batch).into(),
+    )
 }
 
 fn apply(state: &State, up_to: u64) {
     for (id, bytes) in (1..=up_to).map(entry) {
-        state.apply(vec![(to_state(&id), Entry::Commands(bytes))]).unwrap();
+        state
+            .apply(vec![(to_state(&id), Entry::Commands(bytes))])
+            .unwrap();
     }
 }
 
@@ -52,7 +67,10 @@ fn pairs(state: &State) -> Pairs {
 
 fn open_parts(folder: &Path) -> (LogStore, SnapshotFolder) {
     let log = LogStore::open(&folder.join("raft"), CLUSTER, 1, "test").unwrap();
-    (log, SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap())
+    (
+        log,
+        SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap(),
+    )
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -84,11 +102,28 @@ impl Expected {
         }
         let (log, snapshots) = open_parts(image.path());
         let state = open(image.path(), &log, &snapshots).unwrap_or_else(|e| panic!("{step}: {e}"));
-        assert_eq!(state.applied().log_id.map(|id| id.index), Some(index), "{step}");
-        let expected = if index == OWN { &self.before } else { &self.after };
-        assert!(pairs(&state) == *expected, "{step}: neither that of the snapshot nor of before");
+        assert_eq!(
+            state.applied().log_id.map(|id| id.index),
+            Some(index),
+            "{step}"
+        );
+        let expected = if index == OWN {
+            &self.before
+        } else {
+            &self.after
+        };
+        assert!(
+            pairs(&state) == *expected,
+            "{step}: neither that of the snapshot nor of before"
+        );
         let left = fs::read_dir(image.path().join("snapshots")).unwrap();
-        let left = left.filter(|file| file.as_ref().unwrap().path().extension().is_some_and(|e| e == "new"));
+        let left = left.filter(|file| {
+            file.as_ref()
+                .unwrap()
+                .path()
+                .extension()
+                .is_some_and(|e| e == "new")
+        });
         assert_eq!(left.count(), 0, "{step}: half a file stays");
     }
 }
@@ -106,15 +141,22 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     // Create the lagging member.
     let folder = member.path();
     let (mut log, snapshots) = open_parts(folder);
-    let entries = (1..=OWN).map(entry).map(|(log_id, bytes)| openraft::Entry::<TypeConfig> {
-        log_id,
-        payload: EntryPayload::Normal(bytes),
-    });
-    log.blocking_append(entries.collect::<Vec<_>>()).await.unwrap();
+    let entries = (1..=OWN)
+        .map(entry)
+        .map(|(log_id, bytes)| openraft::Entry::<TypeConfig> {
+            log_id,
+            payload: EntryPayload::Normal(bytes),
+        });
+    log.blocking_append(entries.collect::<Vec<_>>())
+        .await
+        .unwrap();
     let state = open(folder, &log, &snapshots).unwrap();
     apply(&state, OWN);
     state.flush();
-    let expected = Expected { before: pairs(&state), after };
+    let expected = Expected {
+        before: pairs(&state),
+        after,
+    };
     expected.check("nothing has come", folder, false, OWN);
 
     fs::write(snapshots.receiving(), &sent[..sent.len() / 2]).unwrap();
@@ -122,7 +164,9 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     fs::write(snapshots.receiving(), &sent).unwrap();
     fs::write(snapshots.folder().join("accepting.new"), &sent).unwrap();
     expected.check("it is copied and has no name", folder, false, OWN);
-    let path = snapshots.accept(&mut File::open(snapshots.receiving()).unwrap()).unwrap();
+    let path = snapshots
+        .accept(&mut File::open(snapshots.receiving()).unwrap())
+        .unwrap();
     expected.check("it has its name", folder, false, OWN);
 
     // Load the snapshot as `SnapshotFolder::restore` does, with a check partway through.
@@ -140,7 +184,12 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     expected.check("it is being swapped in", folder, true, INSTALLED);
     log.purge(entry(INSTALLED).0).await.unwrap();
     expected.check("the log is purged", folder, false, INSTALLED);
-    expected.check("the log is purged, and the view is not trusted", folder, true, INSTALLED);
+    expected.check(
+        "the log is purged, and the view is not trusted",
+        folder,
+        true,
+        INSTALLED,
+    );
 
     // The only case that prevents a start: the log is purged and no snapshot covers the purged entries.
     fs::remove_file(path).unwrap();
@@ -148,7 +197,10 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     copy(folder, image.path());
     fs::write(image.path().join("view.suspect"), b"").unwrap();
     let (log, snapshots) = open_parts(image.path());
-    assert!(matches!(open(image.path(), &log, &snapshots), Err(ViewError::Gap { purged: INSTALLED })));
+    assert!(matches!(
+        open(image.path(), &log, &snapshots),
+        Err(ViewError::Gap { purged: INSTALLED })
+    ));
 }
 
 /// The log is purged as soon as the snapshot is durable, which may be before the snapshot is loaded into the
@@ -167,8 +219,16 @@ async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
     own.flush();
     snapshots.accept(&mut File::open(sent).unwrap()).unwrap();
     log.purge(entry(INSTALLED).0).await.unwrap();
-    let expected = Expected { before: pairs(&own), after: pairs(&state) };
-    expected.check("it has its name and the log is purged", member.path(), false, INSTALLED);
+    let expected = Expected {
+        before: pairs(&own),
+        after: pairs(&state),
+    };
+    expected.check(
+        "it has its name and the log is purged",
+        member.path(),
+        false,
+        INSTALLED,
+    );
 }
 
 #[test]
@@ -181,6 +241,15 @@ fn the_commit_feed_survives_a_restart_and_stays_out_of_snapshots() {
     let (epoch, _) = state.feed((0, 0), &[]);
     state.flush();
     drop(state);
-    let (_, page) = open(directory.path(), &log, &snapshots).unwrap().feed((epoch, OWN - 1), &[]);
-    assert_eq!(page, wmall_proto::feed::FeedPage::Items { position: OWN, items: Vec::new(), more: false });
+    let (_, page) = open(directory.path(), &log, &snapshots)
+        .unwrap()
+        .feed((epoch, OWN - 1), &[]);
+    assert_eq!(
+        page,
+        wmall_proto::feed::FeedPage::Items {
+            position: OWN,
+            items: Vec::new(),
+            more: false
+        }
+    );
 }

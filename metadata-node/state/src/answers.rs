@@ -45,7 +45,12 @@ impl Kept {
     fn cost(&self, level: u32) -> usize {
         // The first byte is the variant of the encoded `Result`.
         let is_error = self.answer.first() == Some(&1);
-        OVERHEAD + if is_error && level >= FIXED_ERROR_COST { ERROR_BYTES } else { self.answer.len() }
+        OVERHEAD
+            + if is_error && level >= FIXED_ERROR_COST {
+                ERROR_BYTES
+            } else {
+                self.answer.len()
+            }
     }
 }
 
@@ -81,7 +86,10 @@ impl Answers {
 
     /// Caches a response produced by the entry at `index`.
     pub(crate) fn insert(&mut self, index: u64, request: RequestId, answer: &[u8]) {
-        let kept = Kept { index, answer: answer.into() };
+        let kept = Kept {
+            index,
+            answer: answer.into(),
+        };
         self.legacy_bytes += kept.cost(0);
         self.bytes += kept.cost(FIXED_ERROR_COST);
         *self.pages.entry(index).or_insert(0) += 1;
@@ -95,7 +103,11 @@ impl Answers {
     pub(crate) fn forget_before(&mut self, from_ms: u64) -> Vec<u64> {
         let first = RequestId::new(from_ms, [0; 10]);
         let mut gone = Vec::new();
-        while let Some(oldest) = self.by_request.first_entry().filter(|oldest| *oldest.key() < first) {
+        while let Some(oldest) = self
+            .by_request
+            .first_entry()
+            .filter(|oldest| *oldest.key() < first)
+        {
             let kept = oldest.remove();
             gone.extend(self.account_eviction(&kept));
         }
@@ -103,17 +115,27 @@ impl Answers {
     }
 
     fn used(&self, level: u32) -> usize {
-        if level >= FIXED_ERROR_COST { self.bytes } else { self.legacy_bytes }
+        if level >= FIXED_ERROR_COST {
+            self.bytes
+        } else {
+            self.legacy_bytes
+        }
     }
 
     /// Returns a `Busy` error if the cache is over its memory budget.
     pub(crate) fn check_room(&self, of_operator: bool, level: u32) -> Result<(), RpcError> {
-        let reserve = if of_operator { self.max_bytes / OPERATOR_RESERVE_DIVISOR } else { 0 };
+        let reserve = if of_operator {
+            self.max_bytes / OPERATOR_RESERVE_DIVISOR
+        } else {
+            0
+        };
         if self.used(level) <= self.max_bytes + reserve {
             return Ok(());
         }
-        let reason =
-            format!("the cache of responses to recent requests is full ({} bytes)", self.used(level));
+        let reason = format!(
+            "the cache of responses to recent requests is full ({} bytes)",
+            self.used(level)
+        );
         Err(RpcError::new(ErrorCode::Busy, reason).hint("try again in a few seconds"))
     }
 
@@ -121,7 +143,10 @@ impl Answers {
     /// evicts within the last `spared_ms`.
     pub(crate) fn eviction_cutoff(&self, now_ms: u64, level: u32) -> Option<u64> {
         let spared_from_ms = now_ms.saturating_sub(self.spared_ms);
-        let mut over = self.used(level).checked_sub(self.max_bytes).filter(|over| *over > 0)?;
+        let mut over = self
+            .used(level)
+            .checked_sub(self.max_bytes)
+            .filter(|over| *over > 0)?;
         for (request, kept) in &self.by_request {
             over = over.saturating_sub(kept.cost(level));
             if over == 0 {
@@ -161,7 +186,11 @@ pub(crate) fn kept_from(now_ms: u64) -> u64 {
 
 /// Validates a request's creation time. Rejects a request so old that its response may have been evicted, or
 /// so far in the future that its response would stay cached for too long.
-pub(crate) fn check_request_age(request: &RequestId, from_ms: u64, clock: Clock) -> Result<(), RpcError> {
+pub(crate) fn check_request_age(
+    request: &RequestId,
+    from_ms: u64,
+    clock: Clock,
+) -> Result<(), RpcError> {
     let born_ms = request.born_ms();
     if born_ms < from_ms {
         let reason = format!(
@@ -182,8 +211,9 @@ pub(crate) fn check_request_age(request: &RequestId, from_ms: u64, clock: Clock)
              ms",
             born_ms - clock.now_ms
         );
-        return Err(RpcError::new(ErrorCode::Busy, reason)
-            .hint("timestamp requests with the cluster clock, which is returned with the cluster map"));
+        return Err(RpcError::new(ErrorCode::Busy, reason).hint(
+            "timestamp requests with the cluster clock, which is returned with the cluster map",
+        ));
     }
     Ok(())
 }

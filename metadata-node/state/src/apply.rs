@@ -27,7 +27,8 @@ pub enum Entry {
 impl State {
     /// Applies entries in order and returns, for each entry, the encoded responses to its commands.
     pub fn apply(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
-        self.apply_all(entries).inspect_err(|error| self.mark_corrupt(error))
+        self.apply_all(entries)
+            .inspect_err(|error| self.mark_corrupt(error))
     }
 
     fn apply_all(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
@@ -57,11 +58,18 @@ impl<'a> Context<'a> {
         match entry {
             Entry::Blank => {}
             Entry::Membership(new) => {
-                for name in new.nodes.values().filter_map(|member| NodeName::new(member.name.as_str()).ok()) {
+                for name in new
+                    .nodes
+                    .values()
+                    .filter_map(|member| NodeName::new(member.name.as_str()).ok())
+                {
                     self.record_holder(Role::Metadata, &name)?;
                 }
                 self.txn.keep();
-                self.derived.applied.membership = StoredMembership { log_id: Some(log_id), membership: new };
+                self.derived.applied.membership = StoredMembership {
+                    log_id: Some(log_id),
+                    membership: new,
+                };
                 let members = self.derived.applied.members();
                 if members != self.derived.topology.members {
                     self.change_topology(ChangedPart::Rest).members = members;
@@ -80,7 +88,10 @@ impl<'a> Context<'a> {
         // The clock never goes back, even if a previous leader proposed an earlier time.
         let clock = &mut self.derived.counters.clock;
         let may_jump = clock.may_jump && batch.now_ms <= clock.now_ms;
-        *clock = Clock { now_ms: clock.now_ms.max(batch.now_ms), may_jump };
+        *clock = Clock {
+            now_ms: clock.now_ms.max(batch.now_ms),
+            may_jump,
+        };
         let clock = *clock;
         self.now_ms = clock.now_ms;
         self.forget_answers(kept_from(clock.now_ms));
@@ -97,7 +108,9 @@ impl<'a> Context<'a> {
                 let of_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
                 let level = self.derived.counters.feature_level;
                 let has_room = || self.derived.answers.check_room(of_operator, level);
-                if let Err(refused) = check_request_age(request, from_ms, clock).and_then(|()| has_room()) {
+                if let Err(refused) =
+                    check_request_age(request, from_ms, clock).and_then(|()| has_room())
+                {
                     answers.push(codec::encode(&Err::<Response, RpcError>(refused)));
                     continue;
                 }
@@ -146,8 +159,10 @@ impl<'a> Context<'a> {
 
     /// Evicts the oldest responses until the cache fits its budget, sparing those to recent requests.
     fn evict_over_budget(&mut self) {
-        if let Some(until_ms) =
-            self.derived.answers.eviction_cutoff(self.now_ms, self.derived.counters.feature_level)
+        if let Some(until_ms) = self
+            .derived
+            .answers
+            .eviction_cutoff(self.now_ms, self.derived.counters.feature_level)
         {
             self.forget_answers(until_ms);
         }
@@ -166,7 +181,10 @@ impl<'a> Context<'a> {
     fn execute(&mut self, command: Command) -> Outcome {
         // `SetPublic` is absent, because a bucket's administrator could then keep voiding everyone's grants. Only
         // gateways read public buckets, and they repeat the check themselves.
-        if matches!(command, Command::SetScopes(_) | Command::Revoke { .. } | Command::RemoveKey(_)) {
+        if matches!(
+            command,
+            Command::SetScopes(_) | Command::Revoke { .. } | Command::RemoveKey(_)
+        ) {
             self.void_grants()?;
         }
         match command {
@@ -181,9 +199,13 @@ impl<'a> Context<'a> {
             Command::AllowAccess => self.allow_access(),
             Command::MergeRevocations(node, revoked) => self.merge_revocations(&node, &revoked),
             Command::PrepareGrants(secret) => self.prepare_grants(&secret),
-            Command::CreatePool { name, scheme, pg_bits, rows, based_on } => {
-                self.create_pool(name, scheme, pg_bits, rows, based_on)
-            }
+            Command::CreatePool {
+                name,
+                scheme,
+                pg_bits,
+                rows,
+                based_on,
+            } => self.create_pool(name, scheme, pg_bits, rows, based_on),
             Command::CreateBucket { name, pool, rules } => self.create_bucket(name, &pool, rules),
             Command::ChangeBucket { name, change } => self.change_bucket(&name, &change),
             Command::Name(command) => self.change_name(command),
@@ -197,7 +219,11 @@ impl<'a> Context<'a> {
             Command::RemoveBucket { name, purge } => self.remove_bucket(&name, purge),
             Command::CommitPart { part, chunks } => self.commit_part(part, chunks),
             Command::CommitFile { file, chunks } => self.commit_file(file, chunks, None),
-            Command::Store { file, chunks, annotation } => self.commit_file(file, chunks, Some(annotation)),
+            Command::Store {
+                file,
+                chunks,
+                annotation,
+            } => self.commit_file(file, chunks, Some(annotation)),
             Command::StoreVersion(file, chunks, annotation, properties) => {
                 self.commit_version(file, chunks, annotation, *properties)
             }
@@ -205,16 +231,24 @@ impl<'a> Context<'a> {
             Command::CreateKey(key, secret) => self.create_key(key, secret),
             Command::RemoveKey(id) => self.remove_key(&id),
             Command::SetGateway(name, is_running) => self.set_gateway(&name, is_running),
-            Command::SetKeyring { bucket, replaces, keyring } => {
-                self.set_keyring(&bucket, replaces, &keyring)
-            }
+            Command::SetKeyring {
+                bucket,
+                replaces,
+                keyring,
+            } => self.set_keyring(&bucket, replaces, &keyring),
             Command::SetPublic(name, public) => self.set_public(&name, public),
-            Command::Register { registration, replaces, older } => {
-                self.register(registration, replaces, &older)
-            }
-            Command::CloseTickets { disk, incarnation, pieces, clean, as_of } => {
-                self.close_tickets(disk, incarnation, &pieces, &clean, as_of)
-            }
+            Command::Register {
+                registration,
+                replaces,
+                older,
+            } => self.register(registration, replaces, &older),
+            Command::CloseTickets {
+                disk,
+                incarnation,
+                pieces,
+                clean,
+                as_of,
+            } => self.close_tickets(disk, incarnation, &pieces, &clean, as_of),
             Command::ReportBad { disk, chunks } => self.report_bad(disk, &chunks),
             Command::RecordClone { node, address } => self.record_clone(node, address),
             Command::CreateToken(token) => self.create_token(token),
@@ -223,13 +257,20 @@ impl<'a> Context<'a> {
             Command::Revoke { name, role, by } => self.revoke(name, role, by),
             Command::SetScopes(user) => self.set_scopes(user),
             Command::MoveSlots(moves) => self.move_slots(&moves),
-            Command::RecordConditions { level, ratio_ppm, halted, moving } => {
-                self.record_conditions((level, ratio_ppm), halted, moving)
-            }
+            Command::RecordConditions {
+                level,
+                ratio_ppm,
+                halted,
+                moving,
+            } => self.record_conditions((level, ratio_ppm), halted, moving),
             Command::RecordDisks { down, back } => self.record_disks(&down, &back),
             Command::Operate(operate) => self.operate(operate),
             Command::RecordUsage(sample) => self.record_usage(sample),
-            Command::Quarantine { disk, incarnation, why } => self.quarantine(disk, incarnation, why),
+            Command::Quarantine {
+                disk,
+                incarnation,
+                why,
+            } => self.quarantine(disk, incarnation, why),
             Command::Note { .. } | Command::Tick => Ok(Response::Done),
             Command::MarkDirty(disk) => {
                 self.mark_all_dirty(disk);

@@ -18,7 +18,12 @@ use crate::keys;
 
 impl Context<'_> {
     /// Appends a record to the audit log. `refused` is the error code if the action was rejected.
-    pub(crate) fn append_audit_record(&mut self, by: Option<Actor>, act: String, refused: Option<ErrorCode>) {
+    pub(crate) fn append_audit_record(
+        &mut self,
+        by: Option<Actor>,
+        act: String,
+        refused: Option<ErrorCode>,
+    ) {
         let counters = &mut self.derived.counters;
         counters.acts += 1;
         let line = AuditRecord {
@@ -55,20 +60,36 @@ fn format_bucket_rules(
 
 fn operation(operate: &Operate) -> Option<String> {
     Some(match operate {
-        Operate::StartJob { kind: JobKind::Replace, what, .. } => format!("disk replace {what}"),
+        Operate::StartJob {
+            kind: JobKind::Replace,
+            what,
+            ..
+        } => format!("disk replace {what}"),
         Operate::StartJob { kind, what, .. } => format!("{} {what}", kind.as_str()),
         Operate::Undrain { what, .. } => format!("undrain {what}"),
         Operate::ChangeJob { number, change } => format!("job {} {number}", change.as_str()),
-        Operate::SetMaintenance { node, until_ms: Some(until) } => {
+        Operate::SetMaintenance {
+            node,
+            until_ms: Some(until),
+        } => {
             format!("node maintenance {node} until {until}")
         }
-        Operate::SetMaintenance { node, until_ms: None } => format!("node maintenance {node} --end"),
+        Operate::SetMaintenance {
+            node,
+            until_ms: None,
+        } => format!("node maintenance {node} --end"),
         Operate::StageWeight { disk, weight } => format!("layout stage {disk} --weight {weight}"),
         Operate::StageWaiting { node } => format!("layout accept {node}"),
         Operate::ApplyLayout { version } => format!("layout apply --draft {version}"),
         Operate::RevertLayout => "layout revert".into(),
-        Operate::Mute { code, until_ms: Some(until) } => format!("health mute {code} until {until}"),
-        Operate::Mute { code, until_ms: None } => format!("health unmute {code}"),
+        Operate::Mute {
+            code,
+            until_ms: Some(until),
+        } => format!("health mute {code} until {until}"),
+        Operate::Mute {
+            code,
+            until_ms: None,
+        } => format!("health unmute {code}"),
         Operate::Forget { what, .. } => format!("disk rm {what}"),
         Operate::Release { what, .. } => format!("disk release {what}"),
         Operate::RaiseFeatureLevel(level) => format!("upgrade finalize {level}"),
@@ -78,7 +99,10 @@ fn operation(operate: &Operate) -> Option<String> {
 
 fn upkeep(command: &UpkeepCommand) -> Option<String> {
     let selection = |objects: &Selection| {
-        format!("--prefix {:?} --older-than {}ms", objects.prefix, objects.older_than_ms)
+        format!(
+            "--prefix {:?} --older-than {}ms",
+            objects.prefix, objects.older_than_ms
+        )
     };
     Some(match command {
         UpkeepCommand::StartMove(request, _) => format!(
@@ -88,8 +112,14 @@ fn upkeep(command: &UpkeepCommand) -> Option<String> {
             selection(&request.objects)
         ),
         UpkeepCommand::SetRule(bucket, rule) => {
-            let action = rule.destination().map_or("--expire".into(), |to| format!("--pool {}", to.pool));
-            format!("bucket lifecycle set {bucket} {:?} {action} {}", rule.id, selection(&rule.objects))
+            let action = rule
+                .destination()
+                .map_or("--expire".into(), |to| format!("--pool {}", to.pool));
+            format!(
+                "bucket lifecycle set {bucket} {:?} {action} {}",
+                rule.id,
+                selection(&rule.objects)
+            )
         }
         UpkeepCommand::RemoveRule(bucket, id) => format!("bucket lifecycle rm {bucket} {id:?}"),
         UpkeepCommand::RemovePool(name) => format!("pool rm {name}"),
@@ -104,9 +134,14 @@ fn setting(setting: &Setting) -> String {
     let text = match setting {
         Setting::Versioning(Versioning::Locking(Some(default))) => {
             let mode = default.mode.as_str();
-            format!("lock new versions for {}ms in {mode} mode", default.period_ms)
+            format!(
+                "lock new versions for {}ms in {mode} mode",
+                default.period_ms
+            )
         }
-        Setting::Versioning(Versioning::Locking(None)) => "enable Object Lock, without a default".into(),
+        Setting::Versioning(Versioning::Locking(None)) => {
+            "enable Object Lock, without a default".into()
+        }
         Setting::Versioning(Versioning::Enabled) => "enable versioning".into(),
         Setting::Versioning(_) => "suspend versioning".into(),
         Setting::Cors(text) => format!("{} CORS rules", verb(text.is_some())),
@@ -130,13 +165,24 @@ fn setting(setting: &Setting) -> String {
 pub(crate) fn audit_text(command: &Command) -> Option<String> {
     let act = match command {
         Command::Operate(operate) => return operation(operate),
-        Command::CreatePool { name, scheme, pg_bits, .. } => {
-            format!("pool create {name} --scheme {scheme} --pgs {}", 1u64 << pg_bits)
+        Command::CreatePool {
+            name,
+            scheme,
+            pg_bits,
+            ..
+        } => {
+            format!(
+                "pool create {name} --scheme {scheme} --pgs {}",
+                1u64 << pg_bits
+            )
         }
         Command::CreateBucket { name, pool, rules } => {
             let (retention, undelete) = (Some(rules.retention_ms), Some(rules.undelete_ms));
             let quotas = (Some(rules.max_objects), Some(rules.max_bytes));
-            format!("bucket create {name} --pool {pool}{}", format_bucket_rules(retention, undelete, quotas))
+            format!(
+                "bucket create {name} --pool {pool}{}",
+                format_bucket_rules(retention, undelete, quotas)
+            )
         }
         Command::ChangeBucket { name, change } => {
             let quotas = (change.max_objects, change.max_bytes);
@@ -145,7 +191,9 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
                 format_bucket_rules(change.retention_ms, change.undelete_ms, quotas)
             )
         }
-        Command::Name(NameCommand::Remove { bucket, name, .. }) => format!("rm {bucket}/{name} --purge"),
+        Command::Name(NameCommand::Remove { bucket, name, .. }) => {
+            format!("rm {bucket}/{name} --purge")
+        }
         Command::Name(NameCommand::Unpin { file, .. }) => format!("rm {file} --purge"),
         Command::Name(NameCommand::Purge { bucket, versions }) => {
             format!("purge {} removed objects of {bucket}", versions.len())
@@ -165,7 +213,12 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         Command::Upkeep(command) => return upkeep(command),
         Command::ImportKey(key, _, imported) => {
             let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
-            format!("key import {} --user {} [{}]", imported.name, key.user, scopes.join(" "))
+            format!(
+                "key import {} --user {} [{}]",
+                imported.name,
+                key.user,
+                scopes.join(" ")
+            )
         }
         Command::AllowAccess => "meta allow-access".into(),
         Command::AllowDeletion { .. } => "meta allow-deletion".into(),
@@ -178,24 +231,45 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
                 token.role,
                 token.expires_ms,
                 scopes.join(" "),
-                if token.wait_for_layout { " --wait-for-layout" } else { "" }
+                if token.wait_for_layout {
+                    " --wait-for-layout"
+                } else {
+                    ""
+                }
             )
         }
         Command::DropToken(id) => format!("node token rm {id}"),
-        Command::Revoke { name, role: Some(role), .. } => format!("node revoke {role} {name}"),
+        Command::Revoke {
+            name,
+            role: Some(role),
+            ..
+        } => format!("node revoke {role} {name}"),
         // If the command succeeds, `apply_batch` adds the resolved role to this text.
-        Command::Revoke { name, role: None, .. } => format!("node revoke {name}"),
+        Command::Revoke {
+            name, role: None, ..
+        } => format!("node revoke {name}"),
         Command::SetScopes(user) => {
             let scopes: Vec<String> = user.scopes.iter().map(ToString::to_string).collect();
             format!("user set {} [{}]", user.name, scopes.join(" "))
         }
         Command::CreateKey(key, _) => {
             let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
-            format!("key create {} --user {} [{}]", key.id, key.user, scopes.join(" "))
+            format!(
+                "key create {} --user {} [{}]",
+                key.id,
+                key.user,
+                scopes.join(" ")
+            )
         }
-        Command::SetGrants(is_enforced) => format!("user grants {}", if *is_enforced { "on" } else { "off" }),
+        Command::SetGrants(is_enforced) => {
+            format!("user grants {}", if *is_enforced { "on" } else { "off" })
+        }
         Command::RemoveKey(id) => format!("key rm {id}"),
-        Command::SetKeyring { bucket, replaces: None, .. } => format!("seal init {bucket}"),
+        Command::SetKeyring {
+            bucket,
+            replaces: None,
+            ..
+        } => format!("seal init {bucket}"),
         Command::SetKeyring { bucket, .. } => format!("seal: replace the keyring of {bucket}"),
         Command::SetPublic(name, public) => format!("bucket set {name} --public={public}"),
         Command::Note { act } => act.clone(),

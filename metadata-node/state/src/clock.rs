@@ -13,6 +13,9 @@ pub struct Clock {
 
 impl Default for Clock {
     fn default() -> Self {
-        Self { now_ms: 0, may_jump: true }
+        Self {
+            now_ms: 0,
+            may_jump: true,
+        }
     }
 }

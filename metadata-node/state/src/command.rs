@@ -18,8 +18,8 @@ use wmall_proto::rpc::{Ack, CommitRequest, Condition, NameCommand, Registration}
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::{Properties, VersionChange};
 use wmall_proto::{
-    Address, BucketName, ChunkId, DiskId, FileId, Incarnation, NodeName, ObjectName, PgId, PoolId, PoolName,
-    RequestId, Role, Scheme, UploadId,
+    Address, BucketName, ChunkId, DiskId, FileId, Incarnation, NodeName, ObjectName, PgId, PoolId,
+    PoolName, RequestId, Role, Scheme, UploadId,
 };
 
 /// Payload of a Raft entry: commands from one or more callers, applied in order.
@@ -131,8 +131,21 @@ pub struct SlotMove {
 
 impl From<&PlannedMove> for SlotMove {
     fn from(planned: &PlannedMove) -> Self {
-        let &PlannedMove { group, slot, to, row_version, reason, .. } = planned;
-        Self { group, slot, to, row_version, reason }
+        let &PlannedMove {
+            group,
+            slot,
+            to,
+            row_version,
+            reason,
+            ..
+        } = planned;
+        Self {
+            group,
+            slot,
+            to,
+            row_version,
+            reason,
+        }
     }
 }
 
@@ -436,7 +449,11 @@ pub enum Command {
         address: Option<Address>,
     },
     /// Like `CommitFile`, for an object with attributes or a part of a multipart upload.
-    Store { file: FileCommit, chunks: Vec<PromisedChunk>, annotation: (Purpose, Attributes) },
+    Store {
+        file: FileCommit,
+        chunks: Vec<PromisedChunk>,
+        annotation: (Purpose, Attributes),
+    },
     /// Creates an access key.
     CreateKey(AccessKey, Secret),
     /// Removes an access key.
@@ -471,7 +488,12 @@ pub enum Command {
     /// Like `CreateKey`, for a key that signs with an imported secret.
     ImportKey(AccessKey, Secret, ImportedKey),
     /// Like `Store`, with tags, a lock and parts.
-    StoreVersion(FileCommit, Vec<PromisedChunk>, (Purpose, Attributes), Box<Properties>),
+    StoreVersion(
+        FileCommit,
+        Vec<PromisedChunk>,
+        (Purpose, Attributes),
+        Box<Properties>,
+    ),
     /// Changes a setting of a bucket.
     Configure(BucketName, Setting),
 }
@@ -490,12 +512,28 @@ pub enum Item {
 impl PromisedChunk {
     /// Converts a chunk of a commit request, dropping the receipt signatures, which must already be verified.
     pub fn from_commit(chunk: ChunkCommit) -> Self {
-        let ChunkCommit { id, length, row_version, digests, receipts } = chunk;
+        let ChunkCommit {
+            id,
+            length,
+            row_version,
+            digests,
+            receipts,
+        } = chunk;
         let promises = receipts
             .into_iter()
-            .map(|r| Promise { slot: r.slot, disk: r.disk, incarnation: r.incarnation })
+            .map(|r| Promise {
+                slot: r.slot,
+                disk: r.disk,
+                incarnation: r.incarnation,
+            })
             .collect();
-        Self { id, length, row_version, digests, promises }
+        Self {
+            id,
+            length,
+            row_version,
+            digests,
+            promises,
+        }
     }
 }
 
@@ -566,11 +604,29 @@ impl Command {
 
     /// Converts a client's commit request into a command.
     pub fn from_commit(owner: Actor, commit: CommitRequest) -> Self {
-        let strip = |chunks: Vec<ChunkCommit>| chunks.into_iter().map(PromisedChunk::from_commit).collect();
+        let strip =
+            |chunks: Vec<ChunkCommit>| chunks.into_iter().map(PromisedChunk::from_commit).collect();
         match commit {
-            CommitRequest::Part { upload, pool, part, bucket, chunks, ack } => {
-                let part = PartCommit { owner, upload, pool, part, bucket, ack };
-                Self::CommitPart { part, chunks: strip(chunks) }
+            CommitRequest::Part {
+                upload,
+                pool,
+                part,
+                bucket,
+                chunks,
+                ack,
+            } => {
+                let part = PartCommit {
+                    owner,
+                    upload,
+                    pool,
+                    part,
+                    bucket,
+                    ack,
+                };
+                Self::CommitPart {
+                    part,
+                    chunks: strip(chunks),
+                }
             }
             CommitRequest::File {
                 upload,
@@ -584,8 +640,21 @@ impl Command {
                 chunks,
                 ack,
             } => {
-                let file = FileCommit { upload, pool, id, size, chunk_size, object, condition, parts, ack };
-                Self::CommitFile { file, chunks: strip(chunks) }
+                let file = FileCommit {
+                    upload,
+                    pool,
+                    id,
+                    size,
+                    chunk_size,
+                    object,
+                    condition,
+                    parts,
+                    ack,
+                };
+                Self::CommitFile {
+                    file,
+                    chunks: strip(chunks),
+                }
             }
         }
     }

@@ -50,12 +50,22 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     pub(crate) fn new(store: &'a dyn Store, derived: &'a mut Derived, index: u64) -> Self {
         let (txn, feed) = (Txn::new(store), Vec::new());
-        Self { txn, derived, index, step: 0, now_ms: 0, feed }
+        Self {
+            txn,
+            derived,
+            index,
+            step: 0,
+            now_ms: 0,
+            feed,
+        }
     }
 
     /// Returns a placement group's replica set for modification, and bumps the cluster map version.
     pub(crate) fn change_row(&mut self, (pool, pg): PgKey) -> Option<&mut PgRow> {
-        let table = self.change_topology(ChangedPart::Row((pool, pg))).pools.get_mut(&pool);
+        let table = self
+            .change_topology(ChangedPart::Row((pool, pg)))
+            .pools
+            .get_mut(&pool);
         table.and_then(|t| t.rows.get_mut(pg.0 as usize))
     }
 
@@ -73,13 +83,19 @@ impl<'a> Context<'a> {
 
     /// Sets or clears the dirty mark of the disk's slot in a placement group.
     pub(crate) fn set_dirty(&mut self, group: PgKey, disk: DiskId, at: Option<u64>) {
-        let Some(row) = self.change_row(group) else { return };
-        let Some(slot) = row.slot_of(disk) else { return };
+        let Some(row) = self.change_row(group) else {
+            return;
+        };
+        let Some(slot) = row.slot_of(disk) else {
+            return;
+        };
         row.dirty_at[usize::from(slot)] = at;
         if at.is_some() {
             // The sources cannot stand in: pieces written since the move started were only on this disk, and
             // may be the missing ones.
-            row.sources[usize::from(slot)].iter_mut().for_each(|s| s.vouched = false);
+            row.sources[usize::from(slot)]
+                .iter_mut()
+                .for_each(|s| s.vouched = false);
         }
         let row = row.clone();
         self.txn.put(keys::row(group.0, group.1), &row);

@@ -160,8 +160,11 @@ impl Derived {
                 .map_err(|e| StoreError(format!("the stored Raft log position is corrupt: {e}")))?,
             None => Applied::default(),
         };
-        let counters: Counters =
-            store.get(keys::COUNTERS)?.map(|b| decode(&b)).transpose()?.unwrap_or_default();
+        let counters: Counters = store
+            .get(keys::COUNTERS)?
+            .map(|b| decode(&b))
+            .transpose()?
+            .unwrap_or_default();
         let mut groups = BTreeMap::new();
         each(store, keys::GROUP_COUNTS, |key, value| {
             groups.extend(keys::parse_group(key).zip(Some(decode::<u64>(value)?)));
@@ -169,10 +172,15 @@ impl Derived {
         })?;
         let mut answers = Answers::default();
         each(store, keys::ANSWERS, |key, value| {
-            let index = key.get(1..).and_then(|k| k.first_chunk()).map_or(0, |k| u64::from_be_bytes(*k));
+            let index = key
+                .get(1..)
+                .and_then(|k| k.first_chunk())
+                .map_or(0, |k| u64::from_be_bytes(*k));
             let page: AnswerPage = decode(value)?;
             // A page stays until all its responses are evicted, so it may contain evicted ones.
-            let kept = page.iter().filter(|(request, _)| request.born_ms() >= counters.answers_from_ms);
+            let kept = page
+                .iter()
+                .filter(|(request, _)| request.born_ms() >= counters.answers_from_ms);
             kept.for_each(|(request, answer)| answers.insert(index, *request, answer));
             Ok(())
         })?;
@@ -196,8 +204,9 @@ impl Derived {
         })?;
         let mut starts = BTreeMap::new();
         each(store, keys::STARTS, |key, value| {
-            let node = keys::parse_starts(key)
-                .ok_or_else(|| StoreError("a data node's start record has an invalid node name".into()))?;
+            let node = keys::parse_starts(key).ok_or_else(|| {
+                StoreError("a data node's start record has an invalid node name".into())
+            })?;
             starts.insert(node, decode::<NodeStarts>(value)?);
             Ok(())
         })?;
@@ -216,7 +225,11 @@ impl Derived {
             join_tokens,
             starts,
             jobs: BTreeMap::new(),
-            draft: store.get(keys::LAYOUT_DRAFT)?.map(|b| decode(&b)).transpose()?.unwrap_or_default(),
+            draft: store
+                .get(keys::LAYOUT_DRAFT)?
+                .map(|b| decode(&b))
+                .transpose()?
+                .unwrap_or_default(),
             mutes: BTreeMap::new(),
             samples: VecDeque::new(),
             waiting: WaitingParts::load(store)?,
@@ -249,10 +262,19 @@ impl Derived {
 }
 
 fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError> {
-    let mut topology = Topology { version, ..Topology::empty() };
+    let mut topology = Topology {
+        version,
+        ..Topology::empty()
+    };
     each(store, keys::POOLS, |_, value| {
         let pool: Pool = decode(value)?;
-        topology.pools.insert(pool.id, PoolTable { pool, rows: Vec::new() });
+        topology.pools.insert(
+            pool.id,
+            PoolTable {
+                pool,
+                rows: Vec::new(),
+            },
+        );
         Ok(())
     })?;
     each(store, keys::ROWS, |key, value| {

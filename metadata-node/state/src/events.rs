@@ -17,16 +17,25 @@ const EVENT_INTERVAL_MS: u64 = 60_000;
 
 /// Adds `more` occurrences to a rate-limited event. `before` is the time of the last event and the count not
 /// yet reported. Returns the updated pair, and the count to report if an event is due.
-fn rate_limit_event(before: Option<(u64, u64)>, more: u64, now_ms: u64) -> ((u64, u64), Option<u64>) {
+fn rate_limit_event(
+    before: Option<(u64, u64)>,
+    more: u64,
+    now_ms: u64,
+) -> ((u64, u64), Option<u64>) {
     let (last_ms, unreported) = before.unzip();
     let unreported = unreported.unwrap_or(0) + more;
     // A timestamp from a leader whose clock was ahead must not suppress the next leader's events.
-    let is_due = last_ms.is_none_or(|last| now_ms >= last.saturating_add(EVENT_INTERVAL_MS) || now_ms < last);
+    let is_due = last_ms
+        .is_none_or(|last| now_ms >= last.saturating_add(EVENT_INTERVAL_MS) || now_ms < last);
     if !is_due {
         return ((last_ms.unwrap_or(0), unreported), None);
     }
     // With nothing to report, keep the old time, so that the next occurrence is reported immediately.
-    let written = if unreported > 0 { now_ms } else { last_ms.unwrap_or(0) };
+    let written = if unreported > 0 {
+        now_ms
+    } else {
+        last_ms.unwrap_or(0)
+    };
     ((written, 0), Some(unreported))
 }
 
@@ -35,7 +44,11 @@ impl Context<'_> {
     pub(crate) fn emit(&mut self, what: EventKind) {
         let counters = &mut self.derived.counters;
         counters.events += 1;
-        let event = Event { number: counters.events, at_ms: self.now_ms, what };
+        let event = Event {
+            number: counters.events,
+            at_ms: self.now_ms,
+            what,
+        };
         if let Some(old) = event.number.checked_sub(MAX_EVENTS).filter(|n| *n > 0) {
             self.txn.remove(keys::event(old));
         }
@@ -49,7 +62,10 @@ impl Context<'_> {
         let (line, told) = rate_limit_event(moves.get(&reason).copied(), slots, self.now_ms);
         moves.insert(reason, line);
         if let Some(slots) = told {
-            self.emit(EventKind::SlotsMove { reason: reason.as_str().into(), slots });
+            self.emit(EventKind::SlotsMove {
+                reason: reason.as_str().into(),
+                slots,
+            });
         }
     }
 
@@ -72,9 +88,13 @@ impl Context<'_> {
             self.emit_bad(disk, 0);
         }
         let now = self.now_ms;
-        let is_recent =
-            |(last, unreported): &(u64, u64)| *unreported > 0 || now < last.saturating_add(EVENT_INTERVAL_MS);
-        self.derived.counters.bad_pieces.retain(|_, line| is_recent(line));
+        let is_recent = |(last, unreported): &(u64, u64)| {
+            *unreported > 0 || now < last.saturating_add(EVENT_INTERVAL_MS)
+        };
+        self.derived
+            .counters
+            .bad_pieces
+            .retain(|_, line| is_recent(line));
     }
 
     /// Counts a completed slot move to `disk`, for a later `MovesArrived` event.
@@ -84,9 +104,15 @@ impl Context<'_> {
 
     /// Logs all unreported slot moves. Called when no moves are in progress or pending.
     fn flush_move_events(&mut self) {
-        let PendingMoveEvents { since_line, arrived } = std::mem::take(&mut self.derived.counters.moves);
+        let PendingMoveEvents {
+            since_line,
+            arrived,
+        } = std::mem::take(&mut self.derived.counters.moves);
         for (reason, (_, slots)) in since_line.into_iter().filter(|(_, (_, slots))| *slots > 0) {
-            self.emit(EventKind::SlotsMove { reason: reason.as_str().into(), slots });
+            self.emit(EventKind::SlotsMove {
+                reason: reason.as_str().into(),
+                slots,
+            });
         }
         for (disk, slots) in arrived {
             self.emit(EventKind::MovesArrived { disk, slots });
@@ -128,14 +154,26 @@ mod tests {
     #[test]
     fn first_event_is_immediate_and_later_ones_are_aggregated_per_minute() {
         assert_eq!(rate_limit_event(None, 3, 1000), ((1000, 0), Some(3)));
-        assert_eq!(rate_limit_event(Some((1000, 0)), 5, 1001), ((1000, 5), None));
-        assert_eq!(rate_limit_event(Some((1000, 5)), 2, 60_999), ((1000, 7), None));
-        assert_eq!(rate_limit_event(Some((1000, 7)), 1, 61_000), ((61_000, 0), Some(8)));
+        assert_eq!(
+            rate_limit_event(Some((1000, 0)), 5, 1001),
+            ((1000, 5), None)
+        );
+        assert_eq!(
+            rate_limit_event(Some((1000, 5)), 2, 60_999),
+            ((1000, 7), None)
+        );
+        assert_eq!(
+            rate_limit_event(Some((1000, 7)), 1, 61_000),
+            ((61_000, 0), Some(8))
+        );
         assert_eq!(
             rate_limit_event(Some((1000, 7)), 0, 999),
             ((999, 0), Some(7)),
             "a clock of before was ahead"
         );
-        assert_eq!(rate_limit_event(Some((1000, 0)), 0, 99_000), ((1000, 0), Some(0)));
+        assert_eq!(
+            rate_limit_event(Some((1000, 0)), 0, 99_000),
+            ((1000, 0), Some(0))
+        );
     }
 }

@@ -61,9 +61,9 @@ impl Txn<'_> {
         let number = match item {
             Item::Upload(id) => return Ok(Some(bare(id.started_ms(), Standing::Upload))),
             Item::Current => {
-                return self
-                    .get(&current)?
-                    .map_or(Ok(None), |object| with_content(&current, object, Standing::Current));
+                return self.get(&current)?.map_or(Ok(None), |object| {
+                    with_content(&current, object, Standing::Current)
+                });
             }
             Item::Numbered(number) => number,
         };
@@ -82,11 +82,17 @@ impl Txn<'_> {
             return Ok((newest.len() == 1).then(|| bare(at_ms, Standing::LoneMarker)));
         }
         let key = keys::trash(bucket, name, number);
-        let Some(removed) = self.get::<TrashRecord>(&key)? else { return Ok(None) };
+        let Some(removed) = self.get::<TrashRecord>(&key)? else {
+            return Ok(None);
+        };
         with_content(
             &key,
             removed.object,
-            if entry.is_some() { noncurrent(removed.removed_ms)? } else { Standing::Removed },
+            if entry.is_some() {
+                noncurrent(removed.removed_ms)?
+            } else {
+                Standing::Removed
+            },
         )
     }
 
@@ -100,14 +106,21 @@ impl Txn<'_> {
         number: u64,
     ) -> Result<u32, StoreError> {
         let keep = |rule: &LifecycleRule| {
-            if let RuleVersions::Noncurrent { keep } = rule.filter.versions { keep } else { 0 }
+            if let RuleVersions::Noncurrent { keep } = rule.filter.versions {
+                keep
+            } else {
+                0
+            }
         };
         let needed = rules.iter().map(keep).max().unwrap_or(0) as usize;
         let mut newest = self.history(bucket, name, needed)?;
         if newest.iter().any(|entry| entry.marker_ms.is_some()) {
             newest = self.history(bucket, name, 2 * needed + 16)?;
         }
-        Ok(newest.iter().filter(|entry| entry.number > number && entry.marker_ms.is_none()).count() as u32)
+        Ok(newest
+            .iter()
+            .filter(|entry| entry.number > number && entry.marker_ms.is_none())
+            .count() as u32)
     }
 
     /// Returns whether an item is a noncurrent version that cannot be deleted at `now_ms`.
@@ -118,7 +131,9 @@ impl Txn<'_> {
         item: Item,
         now_ms: u64,
     ) -> Result<bool, StoreError> {
-        let Item::Numbered(number) = item else { return Ok(false) };
+        let Item::Numbered(number) = item else {
+            return Ok(false);
+        };
         let Some(entry) = self.history_entry(&bucket.name, name, VersionId::Number(number))? else {
             return Ok(false);
         };

@@ -29,18 +29,31 @@ pub(crate) struct FeedRing {
 
 impl FeedRing {
     pub(crate) fn new(base: u64) -> Self {
-        Self { base, last: base, entries: VecDeque::new(), unsaved: Changes::new() }
+        Self {
+            base,
+            last: base,
+            entries: VecDeque::new(),
+            unsaved: Changes::new(),
+        }
     }
 
     /// Loads the stored ring if it ends at the index `applied`. Otherwise, as after a snapshot, the ring is empty.
     pub(crate) fn load(store: &dyn Store, applied: u64) -> Result<Self, StoreError> {
         let mut ring = Self::new(applied);
-        let range = store.get(keys::FEED_RANGE)?.map(|value| decode::<(u64, u64)>(&value)).transpose()?;
-        let Some((base, _)) = range.filter(|&(_, last)| last == applied) else { return Ok(ring) };
+        let range = store
+            .get(keys::FEED_RANGE)?
+            .map(|value| decode::<(u64, u64)>(&value))
+            .transpose()?;
+        let Some((base, _)) = range.filter(|&(_, last)| last == applied) else {
+            return Ok(ring);
+        };
         ring.base = base;
-        for (_, value) in store.scan(keys::FEED_ENTRIES, Some(&keys::feed_entry(base)), MAX_ITEMS)? {
+        for (_, value) in
+            store.scan(keys::FEED_ENTRIES, Some(&keys::feed_entry(base)), MAX_ITEMS)?
+        {
             let (index, items): (u64, Vec<FeedItem>) = decode(&value)?;
-            ring.entries.extend(items.into_iter().map(|item| (index, item)));
+            ring.entries
+                .extend(items.into_iter().map(|item| (index, item)));
         }
         Ok(ring)
     }
@@ -48,19 +61,26 @@ impl FeedRing {
     /// Adds the ring's changes to the batch that stores the applied entries.
     pub(crate) fn save(&mut self, changes: &mut Changes) {
         changes.extend(std::mem::take(&mut self.unsaved));
-        changes.insert(keys::FEED_RANGE.to_vec(), Some(encode(&(self.base, self.last))));
+        changes.insert(
+            keys::FEED_RANGE.to_vec(),
+            Some(encode(&(self.base, self.last))),
+        );
     }
 
     pub(crate) fn push(&mut self, index: u64, items: impl IntoIterator<Item = FeedItem>) {
         self.last = index;
         let items = Vec::from_iter(items);
         if !items.is_empty() {
-            self.unsaved.insert(keys::feed_entry(index), Some(encode(&(index, &items))));
+            self.unsaved
+                .insert(keys::feed_entry(index), Some(encode(&(index, &items))));
         }
-        self.entries.extend(items.into_iter().map(|item| (index, item)));
+        self.entries
+            .extend(items.into_iter().map(|item| (index, item)));
         while self.entries.len() > MAX_ITEMS {
             // Evict all items of a Raft entry together, so that `base` never splits an entry.
-            let Some(oldest) = self.entries.front().map(|e| e.0) else { break };
+            let Some(oldest) = self.entries.front().map(|e| e.0) else {
+                break;
+            };
             while self.entries.front().is_some_and(|e| e.0 == oldest) {
                 self.entries.pop_front();
             }
@@ -86,7 +106,9 @@ impl FeedRing {
         // A position ahead of ours came from a leader that had applied more entries. That caller has missed
         // nothing.
         if position < self.base {
-            return FeedPage::Behind { position: self.last };
+            return FeedPage::Behind {
+                position: self.last,
+            };
         }
         let start = self.entries.partition_point(|(i, _)| *i <= position);
         let (mut items, mut reached) = (Vec::new(), self.last.max(position));
@@ -106,7 +128,11 @@ impl FeedRing {
         if !more {
             reached = self.last.max(position);
         }
-        FeedPage::Items { position: reached, items, more }
+        FeedPage::Items {
+            position: reached,
+            items,
+            more,
+        }
     }
 }
 
@@ -117,7 +143,10 @@ mod tests {
     use wmall_proto::{ChunkId, PoolId};
 
     fn chunk(n: u32) -> FeedItem {
-        FeedItem::Deleted(PoolChunk { pool: PoolId(1), chunk: ChunkId::of(&n.to_le_bytes()) })
+        FeedItem::Deleted(PoolChunk {
+            pool: PoolId(1),
+            chunk: ChunkId::of(&n.to_le_bytes()),
+        })
     }
 
     #[test]
@@ -130,7 +159,11 @@ mod tests {
         let (mut position, mut all) = (10, Vec::new());
         loop {
             match ring.page(position, |_| true) {
-                FeedPage::Items { position: next, items, more } => {
+                FeedPage::Items {
+                    position: next,
+                    items,
+                    more,
+                } => {
                     all.extend(items);
                     position = next;
                     if !more {
@@ -160,7 +193,10 @@ mod tests {
         let store = wmall_kv::MemoryStore::default();
         let mut ring = FeedRing::new(0);
         for index in 1..=6 {
-            ring.push(index, vec![FeedItem::Fenced { before_ms: index }; MAX_ITEMS / 4]);
+            ring.push(
+                index,
+                vec![FeedItem::Fenced { before_ms: index }; MAX_ITEMS / 4],
+            );
             let mut changes = Changes::new();
             ring.save(&mut changes);
             store.apply(&changes).unwrap();
@@ -168,7 +204,12 @@ mod tests {
         assert_eq!(store.scan(keys::FEED_ENTRIES, None, 10).unwrap().len(), 4);
         assert_eq!(store.freeze_all().unwrap().count(), 0);
         let loaded = FeedRing::load(&store, 6).unwrap();
-        assert!((0..8).all(|position| loaded.page(position, |_| true) == ring.page(position, |_| true)));
-        assert_eq!(FeedRing::load(&store, 7).unwrap().page(6, |_| true), FeedPage::Behind { position: 7 });
+        assert!(
+            (0..8).all(|position| loaded.page(position, |_| true) == ring.page(position, |_| true))
+        );
+        assert_eq!(
+            FeedRing::load(&store, 7).unwrap().page(6, |_| true),
+            FeedPage::Behind { position: 7 }
+        );
     }
 }

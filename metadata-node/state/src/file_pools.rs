@@ -38,10 +38,18 @@ pub(crate) fn unneeded_pools(
     let mut after = None::<Vec<u8>>;
     for _ in (0..=MAX_BUCKETS).take_while(|_| record.pin == Pin::None) {
         let Some(key) = txn.first_after(&prefix, after.as_deref(), 1)?.pop() else {
-            return Ok(if after.is_some() { unneeded } else { Vec::new() });
+            return Ok(if after.is_some() {
+                unneeded
+            } else {
+                Vec::new()
+            });
         };
-        let Some(name) = keys::bucket_in(&key[prefix.len() - 1..]) else { break };
-        let Some(bucket) = txn.get::<Bucket>(&keys::bucket(&name))? else { break };
+        let Some(name) = keys::bucket_in(&key[prefix.len() - 1..]) else {
+            break;
+        };
+        let Some(bucket) = txn.get::<Bucket>(&keys::bucket(&name))? else {
+            break;
+        };
         let needed = placement.get(&bucket.made_at).unwrap_or(&bucket.pool);
         // It is not recorded which pool holds a multipart part, or a file whose bucket is still moving.
         let is_part = key.get(keys::references_in(file, &name).len()) == Some(&b'P');
@@ -55,10 +63,21 @@ pub(crate) fn unneeded_pools(
 }
 
 /// Returns the pool from which a bucket's clients read a file.
-pub(crate) fn pool_to_read(txn: &Txn<'_>, file: &FilePage, bucket: &Bucket) -> Result<PoolId, StoreError> {
+pub(crate) fn pool_to_read(
+    txn: &Txn<'_>,
+    file: &FilePage,
+    bucket: &Bucket,
+) -> Result<PoolId, StoreError> {
     let pools = &file.record.pools;
-    let moved_to = if pools.len() > 1 { placement(txn, &file.id)?.remove(&bucket.made_at) } else { None };
-    let needed = moved_to.into_iter().chain([bucket.pool]).find(|pool| pools.contains(pool));
+    let moved_to = if pools.len() > 1 {
+        placement(txn, &file.id)?.remove(&bucket.made_at)
+    } else {
+        None
+    };
+    let needed = moved_to
+        .into_iter()
+        .chain([bucket.pool])
+        .find(|pool| pools.contains(pool));
     Ok(needed.or(pools.last().copied()).unwrap_or(bucket.pool))
 }
 
@@ -77,22 +96,32 @@ pub(crate) fn check_destination(
     bucket: &Bucket,
     to: &Destination,
 ) -> Result<PoolId, RpcError> {
-    let missing =
-        || RpcError::not_found(format!("pool named {}", to.pool)).hint("`wmall pool ls` lists the pools");
+    let missing = || {
+        RpcError::not_found(format!("pool named {}", to.pool))
+            .hint("`wmall pool ls` lists the pools")
+    };
     let pool = topology.pool_named(&to.pool).ok_or_else(missing)?.id;
     let is_redundant = |pool| {
-        topology.pools.get(&pool).is_some_and(|table| table.pool.scheme.width() > table.pool.scheme.needed())
+        topology
+            .pools
+            .get(&pool)
+            .is_some_and(|table| table.pool.scheme.width() > table.pool.scheme.needed())
     };
     if is_redundant(bucket.pool) && !is_redundant(pool) {
         let reason = format!(
             "pool {} does not survive the loss of a disk, but the users of bucket {} rely on that",
             to.pool, bucket.name
         );
-        return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("choose a pool with replicas or parity"));
+        return Err(
+            RpcError::new(ErrorCode::Unsafe, reason).hint("choose a pool with replicas or parity")
+        );
     }
     if to.bytes_per_second.is_some_and(|rate| rate < MIN_RATE) {
-        return Err(RpcError::new(ErrorCode::OutOfBounds, "the rate must be at least 1 KiB per second")
-            .hint("give a unit, such as 50M, or omit the limit"));
+        return Err(RpcError::new(
+            ErrorCode::OutOfBounds,
+            "the rate must be at least 1 KiB per second",
+        )
+        .hint("give a unit, such as 50M, or omit the limit"));
     }
     Ok(pool)
 }

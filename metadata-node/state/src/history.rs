@@ -97,7 +97,9 @@ impl Txn<'_> {
             VersionId::Null => self.get(&keys::null_entry(bucket, name))?,
             VersionId::Number(number) => Some(number),
         };
-        number.map_or(Ok(None), |number| self.get(&keys::history_entry(bucket, name, number)))
+        number.map_or(Ok(None), |number| {
+            self.get(&keys::history_entry(bucket, name, number))
+        })
     }
 
     pub(crate) fn locate_entry(
@@ -110,20 +112,39 @@ impl Txn<'_> {
             return Ok(Located::Marker(entry));
         }
         let key = keys::trash(bucket, name, entry.number);
-        let missing = || StoreError(format!("version {} of {bucket}/{name} has no record", entry.number));
+        let missing = || {
+            StoreError(format!(
+                "version {} of {bucket}/{name} has no record",
+                entry.number
+            ))
+        };
         let record = self.get::<TrashRecord>(&key)?.ok_or_else(missing)?.object;
-        Ok(Located::Version(StoredVersion { labels: self.labels(&key)?, key, record, entry: Some(entry) }))
+        Ok(Located::Version(StoredVersion {
+            labels: self.labels(&key)?,
+            key,
+            record,
+            entry: Some(entry),
+        }))
     }
 
     pub(crate) fn locate(
         &self,
-        VersionRef { bucket, name, version }: &VersionRef,
+        VersionRef {
+            bucket,
+            name,
+            version,
+        }: &VersionRef,
     ) -> Result<Option<Located>, StoreError> {
         let key = keys::object(bucket, name);
         if let Some(record) = self.get(&key)? {
             let labels = self.labels(&key)?;
             if version.is_none_or(|id| id == labels.id) {
-                return Ok(Some(Located::Version(StoredVersion { key, record, labels, entry: None })));
+                return Ok(Some(Located::Version(StoredVersion {
+                    key,
+                    record,
+                    labels,
+                    entry: None,
+                })));
             }
         }
         let entry = match version {
@@ -131,7 +152,9 @@ impl Txn<'_> {
             Some(id) => self.history_entry(bucket, name, *id)?,
             None => self.history(bucket, name, 1)?.pop(),
         };
-        entry.map(|entry| self.locate_entry(bucket, name, entry)).transpose()
+        entry
+            .map(|entry| self.locate_entry(bucket, name, entry))
+            .transpose()
     }
 }
 
@@ -145,14 +168,25 @@ impl StoredVersion {
         bypass: bool,
     ) -> Result<(), RpcError> {
         check_retention(bucket, name, &self.record, now_ms)?;
-        let why = match self.labels.lock.retention.filter(|retention| retention.binds(now_ms, bypass)) {
+        let why = match self
+            .labels
+            .lock
+            .retention
+            .filter(|retention| retention.binds(now_ms, bypass))
+        {
             _ if self.labels.lock.legal_hold => "under a legal hold".into(),
             Some(retention) => {
-                format!("retained for another {} s", (retention.until_ms - now_ms).div_ceil(1000))
+                format!(
+                    "retained for another {} s",
+                    (retention.until_ms - now_ms).div_ceil(1000)
+                )
             }
             None => return Ok(()),
         };
-        let reason = format!("version {} of {}/{name} is {why}", self.labels.id, bucket.name);
+        let reason = format!(
+            "version {} of {}/{name} is {why}",
+            self.labels.id, bucket.name
+        );
         Err(RpcError::new(ErrorCode::Locked, reason).hint("`wmall ls --versions` shows the locks"))
     }
 }
@@ -168,7 +202,10 @@ pub(crate) fn check_retention(
         return Ok(());
     }
     if bucket.rules.retention_ms == RETAIN_FOREVER_MS {
-        let reason = format!("{}/{name} is locked forever by the bucket's retention rule", bucket.name);
+        let reason = format!(
+            "{}/{name} is locked forever by the bucket's retention rule",
+            bucket.name
+        );
         return Err(RpcError::new(ErrorCode::Locked, reason));
     }
     let left = std::time::Duration::from_millis(until - now_ms);

@@ -4,7 +4,9 @@
 use wmall_proto::access_key::KeyId;
 use wmall_proto::identity::{Actor, TokenId};
 use wmall_proto::sharing::Document;
-use wmall_proto::{BucketName, ChunkId, DiskId, FileId, NodeName, ObjectName, PgId, PoolId, UploadId};
+use wmall_proto::{
+    BucketName, ChunkId, DiskId, FileId, NodeName, ObjectName, PgId, PoolId, UploadId,
+};
 
 use crate::command::Due;
 
@@ -232,7 +234,13 @@ pub(crate) fn multiparts_of(made_at: u64) -> Vec<u8> {
 }
 
 pub(crate) fn listed_multipart(made_at: u64, name: &ObjectName, id: &UploadId) -> Vec<u8> {
-    [&multiparts_of(made_at), name.as_str().as_bytes(), &[0], &id.0].concat()
+    [
+        &multiparts_of(made_at),
+        name.as_str().as_bytes(),
+        &[0],
+        &id.0,
+    ]
+    .concat()
 }
 
 pub(crate) fn parts_of(id: &UploadId) -> Vec<u8> {
@@ -272,7 +280,12 @@ pub(crate) fn references_in(file: &FileId, bucket: &BucketName) -> Vec<u8> {
 
 /// Key of the reference from the record that is stored under `owner`. It includes that record's type.
 pub(crate) fn reference(file: &FileId, bucket: &BucketName, owner: &[u8]) -> Vec<u8> {
-    [&references_in(file, bucket), &owner[..1], &blake3::hash(owner).as_bytes()[..16]].concat()
+    [
+        &references_in(file, bucket),
+        &owner[..1],
+        &blake3::hash(owner).as_bytes()[..16],
+    ]
+    .concat()
 }
 
 pub(crate) fn file(id: &FileId) -> Vec<u8> {
@@ -315,7 +328,10 @@ pub(crate) fn chunks(pool: PoolId) -> Vec<u8> {
 
 /// Key of a staged part. It includes the pool, because the part's receipts were verified for that pool only.
 pub(crate) fn upload_part(upload: &UploadId, pool: PoolId, part: u32) -> Vec<u8> {
-    key(b'u', &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()])
+    key(
+        b'u',
+        &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()],
+    )
 }
 
 /// Key prefix of a bucket's noncurrent versions.
@@ -334,8 +350,14 @@ pub(crate) fn trash(bucket: &BucketName, name: &ObjectName, version: u64) -> Vec
 
 pub(crate) fn parse_trash(key: &[u8]) -> Option<(BucketName, ObjectName, u64)> {
     let (rest, version) = key.get(1..)?.split_last_chunk::<8>()?;
-    let (bucket, name) = std::str::from_utf8(rest.strip_suffix(&[0])?).ok()?.split_once('\0')?;
-    Some((BucketName::new(bucket).ok()?, ObjectName::new(name).ok()?, u64::from_be_bytes(*version)))
+    let (bucket, name) = std::str::from_utf8(rest.strip_suffix(&[0])?)
+        .ok()?
+        .split_once('\0')?;
+    Some((
+        BucketName::new(bucket).ok()?,
+        ObjectName::new(name).ok()?,
+        u64::from_be_bytes(*version),
+    ))
 }
 
 /// Key prefix of the expiry queue, ordered by time: noncurrent versions, pins of removed files, and purged
@@ -344,12 +366,16 @@ pub(crate) const DUE: &[u8] = b"e";
 
 pub(crate) fn due(at_ms: u64, what: &Due) -> Vec<u8> {
     match what {
-        Due::Trash(bucket, name, version) => {
-            key(b'e', &[&at_ms.to_be_bytes(), &trash(bucket, name, *version)])
-        }
+        Due::Trash(bucket, name, version) => key(
+            b'e',
+            &[&at_ms.to_be_bytes(), &trash(bucket, name, *version)],
+        ),
         Due::Multipart(id) => key(b'e', &[&at_ms.to_be_bytes(), &multipart(id)]),
         Due::Pin(file) => key(b'e', &[&at_ms.to_be_bytes(), b"f", &file.0]),
-        Due::Bucket(name) => key(b'e', &[&at_ms.to_be_bytes(), b"b", name.as_str().as_bytes()]),
+        Due::Bucket(name) => key(
+            b'e',
+            &[&at_ms.to_be_bytes(), b"b", name.as_str().as_bytes()],
+        ),
     }
 }
 
@@ -371,13 +397,20 @@ pub(crate) fn parse_due(key: &[u8]) -> Option<(u64, Due)> {
 pub(crate) const CONDEMNED: &[u8] = b"w";
 
 pub(crate) fn condemned(since_ms: u64, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
-    key(b'w', &[&since_ms.to_be_bytes(), &pool.0.to_be_bytes(), &chunk.0])
+    key(
+        b'w',
+        &[&since_ms.to_be_bytes(), &pool.0.to_be_bytes(), &chunk.0],
+    )
 }
 
 pub(crate) fn parse_condemned(key: &[u8]) -> Option<(u64, PoolId, ChunkId)> {
     let since = u64::from_be_bytes(*key.get(1..)?.first_chunk()?);
     let pool = u16::from_be_bytes(*key.get(9..)?.first_chunk()?);
-    Some((since, PoolId(pool), ChunkId(key.get(11..)?.try_into().ok()?)))
+    Some((
+        since,
+        PoolId(pool),
+        ChunkId(key.get(11..)?.try_into().ok()?),
+    ))
 }
 
 /// Key prefix of the staged parts, ordered by upload start time.
@@ -396,7 +429,10 @@ pub(crate) const PART_OWNERS: &[u8] = b"O";
 /// Key of a staged part's owner record. It has the layout of `upload_part`, so `parse_upload_part` parses
 /// both.
 pub(crate) fn part_owner(upload: &UploadId, pool: PoolId, part: u32) -> Vec<u8> {
-    key(b'O', &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()])
+    key(
+        b'O',
+        &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()],
+    )
 }
 
 pub(crate) const TOKENS: &[u8] = b"j";
@@ -413,7 +449,14 @@ pub(crate) fn user(name: &NodeName) -> Vec<u8> {
 }
 
 pub(crate) fn revoked(actor: &Actor) -> Vec<u8> {
-    key(b'v', &[actor.role.as_str().as_bytes(), &[0], actor.name.as_str().as_bytes()])
+    key(
+        b'v',
+        &[
+            actor.role.as_str().as_bytes(),
+            &[0],
+            actor.name.as_str().as_bytes(),
+        ],
+    )
 }
 
 pub(crate) fn act(number: u64) -> Vec<u8> {
@@ -422,7 +465,14 @@ pub(crate) fn act(number: u64) -> Vec<u8> {
 
 /// Key that records that a principal has used this name and role.
 pub(crate) fn holder(actor: &Actor) -> Vec<u8> {
-    key(b'H', &[actor.role.as_str().as_bytes(), &[0], actor.name.as_str().as_bytes()])
+    key(
+        b'H',
+        &[
+            actor.role.as_str().as_bytes(),
+            &[0],
+            actor.name.as_str().as_bytes(),
+        ],
+    )
 }
 
 pub(crate) const STARTS: &[u8] = b"S";
@@ -467,7 +517,10 @@ pub(crate) fn tickets_of(disk: DiskId) -> Vec<u8> {
 }
 
 pub(crate) fn ticket(disk: DiskId, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
-    key(b't', &[&disk.0.to_be_bytes(), &pool.0.to_be_bytes(), &chunk.0])
+    key(
+        b't',
+        &[&disk.0.to_be_bytes(), &pool.0.to_be_bytes(), &chunk.0],
+    )
 }
 
 pub(crate) fn parse_ticket(key: &[u8]) -> Option<(DiskId, PoolId, ChunkId)> {

@@ -35,7 +35,9 @@ mod waiting;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{
+    Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+};
 
 use wmall_kv::{Changes, Pair, Store, StoreError};
 use wmall_proto::feed::{FeedItem, FeedPage};
@@ -48,7 +50,9 @@ pub use clock::Clock;
 pub use commands::{FoundFile, Holders, Shards, clean_groups, slots_and_sources};
 pub use derived::{Counters, Derived, NO_EPOCH, PendingMoveEvents, PoolCounters};
 pub use position::{Applied, LeaderId, LogId, Member, Membership, StoredMembership};
-pub use queries::{DueMove, DuePage, Expected, Listing, Margins, QueryError, RuleKind, UnavailableDisks};
+pub use queries::{
+    DueMove, DuePage, Expected, Listing, Margins, QueryError, RuleKind, UnavailableDisks,
+};
 pub use recount::{Audit, Auditor};
 
 /// The replicated state machine: the state database and the in-memory state derived from it.
@@ -73,7 +77,14 @@ impl State {
         let (damaged, changing) = (OnceLock::new(), Mutex::new(()));
         let clock = Mutex::new(derived.counters.clock);
 
-        Ok(Self { store, derived: RwLock::new(derived), damaged, changing, dumps: RwLock::default(), clock })
+        Ok(Self {
+            store,
+            derived: RwLock::new(derived),
+            damaged,
+            changing,
+            dumps: RwLock::default(),
+            clock,
+        })
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Derived> {
@@ -137,14 +148,21 @@ impl State {
         let derived = self.read();
         let now = derived.counters.feed_epoch;
         if now != epoch {
-            return (now, FeedPage::Behind { position: derived.index() });
+            return (
+                now,
+                FeedPage::Behind {
+                    position: derived.index(),
+                },
+            );
         }
         let topology = derived.topology.clone();
         let page = derived.feed.page(position, |item| match item {
             FeedItem::Released { disk, .. } => disks.contains(disk),
             FeedItem::Fenced { .. } => true,
             FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
-                let row = topology.row_of(chunk.pool, &chunk.chunk).map(|(_, row)| row);
+                let row = topology
+                    .row_of(chunk.pool, &chunk.chunk)
+                    .map(|(_, row)| row);
                 // The pool may have been removed since.
                 row.is_none_or(|r| r.holders().any(|(_, disk)| disks.contains(&disk)))
             }
@@ -176,14 +194,25 @@ impl State {
         let dirty = |disk: DiskId| rows().any(|row| row.dirty_mark(disk).is_some());
         // A disk that is only the source of a move does not need to fetch its missing pieces.
         let has_slot = |disk: DiskId, group: &PgKey| {
-            derived.topology.row(*group).is_some_and(|row| row.slot_of(disk).is_some())
+            derived
+                .topology
+                .row(*group)
+                .is_some_and(|row| row.slot_of(disk).is_some())
         };
         let ticketed = |disk: &DiskId| {
             derived.counters.tickets.get(disk).is_some_and(|&n| n > 0)
-                && derived.tickets.iter().any(|((d, group), &n)| d == disk && n > 0 && has_slot(*d, group))
+                && derived
+                    .tickets
+                    .iter()
+                    .any(|((d, group), &n)| d == disk && n > 0 && has_slot(*d, group))
         };
         let trusted = |disk: &DiskId| derived.topology.trusts(*disk);
-        disks.iter().copied().filter(trusted).filter(|d| ticketed(d) || dirty(*d)).collect()
+        disks
+            .iter()
+            .copied()
+            .filter(trusted)
+            .filter(|d| ticketed(d) || dirty(*d))
+            .collect()
     }
 
     /// Calls `each` with every key-value pair as of the index at which the dump starts, and returns that log
@@ -206,7 +235,10 @@ impl State {
 
     /// Atomically replaces the whole state with `pairs`. Until the load completes, queries see the old state,
     /// and so does a restart after a crash.
-    pub fn load(&self, pairs: impl Iterator<Item = Result<Pair, StoreError>>) -> Result<(), StoreError> {
+    pub fn load(
+        &self,
+        pairs: impl Iterator<Item = Result<Pair, StoreError>>,
+    ) -> Result<(), StoreError> {
         let _alone = self.dumps.write().unwrap_or_else(PoisonError::into_inner);
         // Leftovers of an earlier load may be large. Remove them before taking the lock that blocks applying.
         self.store.tidy();
@@ -271,7 +303,10 @@ impl State {
                 row.dirty_at
                     .iter_mut()
                     .for_each(|mark| *mark = Some(mark.unwrap_or(wmall_proto::pg::UNVERIFIED)));
-                row.sources.iter_mut().flatten().for_each(|s| s.vouched = false);
+                row.sources
+                    .iter_mut()
+                    .flatten()
+                    .for_each(|s| s.vouched = false);
                 let key = keys::row(pool, wmall_proto::PgId(number as u32));
                 rows.insert(key, Some(wmall_proto::codec::encode(&row)));
             }
@@ -288,7 +323,10 @@ impl State {
         }
         // The snapshot cannot know which data node processes are running.
         let starts = derived.starts.iter().map(|(node, starts)| {
-            (keys::starts(node), Some(wmall_proto::codec::encode(&starts.without_process())))
+            (
+                keys::starts(node),
+                Some(wmall_proto::codec::encode(&starts.without_process())),
+            )
         });
         changes.extend(starts);
         // Any of the join tokens may have been used since the snapshot was taken.

@@ -48,13 +48,16 @@ pub(crate) fn list_lengths(record: &FileRecord) -> impl Iterator<Item = u64> + u
     let full = full_parts(record.chunk_count());
     let rest = record.chunk_count() - full * MAX_CHUNKS_PER_COMMIT as u64;
     let root = u64::from(has_blocks(record.size, record.chunk_size));
-    (0..full).map(|_| MAX_PIECES_PER_COMMIT as u64).chain([rest + root])
+    (0..full)
+        .map(|_| MAX_PIECES_PER_COMMIT as u64)
+        .chain([rest + root])
 }
 
 /// Counts the occurrences of each chunk ID.
 pub(crate) fn places(ids: &[ChunkId]) -> std::collections::BTreeMap<ChunkId, u64> {
     let mut places = std::collections::BTreeMap::new();
-    ids.iter().for_each(|id| *places.entry(*id).or_insert(0) += 1);
+    ids.iter()
+        .for_each(|id| *places.entry(*id).or_insert(0) += 1);
     places
 }
 
@@ -69,11 +72,22 @@ impl Context<'_> {
 
     /// Disposes of a chunk list that has lost its owner. Releases a short list immediately, and queues a long
     /// one.
-    pub(crate) fn orphan_list(&mut self, list: u64, chunks: u64, pools: &[PoolId]) -> Result<(), StoreError> {
+    pub(crate) fn orphan_list(
+        &mut self,
+        list: u64,
+        chunks: u64,
+        pools: &[PoolId],
+    ) -> Result<(), StoreError> {
         if chunks <= MAX_INLINE_RELEASE {
             return self.release_list(list, pools);
         }
-        self.txn.put(keys::release(list), &Release { pools: pools.to_vec(), chunks });
+        self.txn.put(
+            keys::release(list),
+            &Release {
+                pools: pools.to_vec(),
+                chunks,
+            },
+        );
         Ok(())
     }
 
@@ -81,7 +95,9 @@ impl Context<'_> {
     pub(crate) fn release_lists(&mut self, lists: &[u64]) -> Outcome {
         for &list in lists {
             let key = keys::release(list);
-            let Some(release) = self.txn.get::<Release>(&key)? else { continue };
+            let Some(release) = self.txn.get::<Release>(&key)? else {
+                continue;
+            };
             self.release_list(list, &release.pools)?;
             self.txn.remove(key);
         }
@@ -107,7 +123,9 @@ impl State {
         let _one_index = self.read();
         let (mut lists, mut left) = (Vec::new(), chunks);
         for (key, value) in self.store.scan(keys::RELEASES, None, PAGE)? {
-            let Some(list) = keys::parse_release(&key) else { continue };
+            let Some(list) = keys::parse_release(&key) else {
+                continue;
+            };
             let release: Release = decode(&value)?;
             let work = release.chunks * release.pools.len() as u64;
             if work > left && !lists.is_empty() {

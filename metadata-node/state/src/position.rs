@@ -27,7 +27,10 @@ pub struct LogId {
 impl LogId {
     /// Creates the ID of the entry at `index`, proposed by leader `node_id` in `term`.
     pub fn new(term: u64, node_id: u64, index: u64) -> Self {
-        Self { leader_id: LeaderId { term, node_id }, index }
+        Self {
+            leader_id: LeaderId { term, node_id },
+            index,
+        }
     }
 }
 
@@ -47,7 +50,11 @@ impl Default for Member {
     // openraft requires `Default`. No real member has this value.
     fn default() -> Self {
         let address = Address::from(([0, 0, 0, 0], 0));
-        Self { name: String::new(), address, incarnation: Incarnation([0; 16]) }
+        Self {
+            name: String::new(),
+            address,
+            incarnation: Incarnation([0; 16]),
+        }
     }
 }
 
@@ -55,7 +62,10 @@ impl Member {
     /// Returns the member's name and address, or `None` if the name is invalid.
     pub fn known_at(&self) -> Option<MetadataAddress> {
         let name = NodeName::new(self.name.as_str()).ok()?;
-        Some(MetadataAddress { name, address: self.address.clone() })
+        Some(MetadataAddress {
+            name,
+            address: self.address.clone(),
+        })
     }
 }
 
@@ -93,6 +103,11 @@ impl Applied {
 
     /// Returns the members' names and addresses, as listed in the cluster map.
     pub(crate) fn members(&self) -> Vec<MetadataAddress> {
-        self.membership.membership.nodes.values().filter_map(Member::known_at).collect()
+        self.membership
+            .membership
+            .nodes
+            .values()
+            .filter_map(Member::known_at)
+            .collect()
     }
 }

@@ -31,7 +31,10 @@ pub(crate) struct RecentDeltas {
 impl RecentDeltas {
     /// Creates an empty log that starts at version `base`.
     pub(crate) fn new(base: u64) -> Self {
-        Self { base, changes: VecDeque::new() }
+        Self {
+            base,
+            changes: VecDeque::new(),
+        }
     }
 
     /// Records the change that produced `version`.
@@ -42,7 +45,10 @@ impl RecentDeltas {
         }
         self.changes.push_back((version, part));
         while self.changes.len() > MAX_CHANGES {
-            self.base = self.changes.pop_front().map_or(self.base, |(oldest, _)| oldest);
+            self.base = self
+                .changes
+                .pop_front()
+                .map_or(self.base, |(oldest, _)| oldest);
         }
     }
 
@@ -53,7 +59,9 @@ impl RecentDeltas {
         if known == 0 || known < self.base || known >= topology.version {
             return None;
         }
-        let first = self.changes.partition_point(|&(version, _)| version <= known);
+        let first = self
+            .changes
+            .partition_point(|&(version, _)| version <= known);
         let (mut groups, mut rest) = (BTreeSet::new(), false);
         for (_, part) in self.changes.range(first..) {
             match part {
@@ -73,7 +81,12 @@ impl RecentDeltas {
             members: topology.members.clone(),
             revoked: topology.revoked.clone(),
         });
-        Some(TopologyDelta { base: known, version: topology.version, rows, rest })
+        Some(TopologyDelta {
+            base: known,
+            version: topology.version,
+            rows,
+            rest,
+        })
     }
 }
 
@@ -84,11 +97,16 @@ mod tests {
     use super::*;
 
     fn map(rows: u32) -> Topology {
-        let pool =
-            Pool { id: PoolId(1), name: "p".parse().unwrap(), scheme: "2x".parse().unwrap(), pg_bits: 4 };
+        let pool = Pool {
+            id: PoolId(1),
+            name: "p".parse().unwrap(),
+            scheme: "2x".parse().unwrap(),
+            pg_bits: 4,
+        };
         let rows = (0..rows).map(|_| PgRow::new(vec![])).collect();
         let mut map = Topology::empty();
-        map.pools.insert(PoolId(1), wmall_proto::topology::PoolTable { pool, rows });
+        map.pools
+            .insert(PoolId(1), wmall_proto::topology::PoolTable { pool, rows });
         map
     }
 
@@ -97,10 +115,14 @@ mod tests {
         let (mut recent, mut map, key) = (RecentDeltas::new(10), map(16), |n| (PoolId(1), PgId(n)));
         map.version = 10;
         let mut versions = vec![map.clone()];
-        for (n, part) in
-            [ChangedPart::Row(key(3)), ChangedPart::Row(key(4)), ChangedPart::Rest, ChangedPart::Row(key(3))]
-                .iter()
-                .enumerate()
+        for (n, part) in [
+            ChangedPart::Row(key(3)),
+            ChangedPart::Row(key(4)),
+            ChangedPart::Rest,
+            ChangedPart::Row(key(3)),
+        ]
+        .iter()
+        .enumerate()
         {
             map.version += 1;
             match part {
@@ -129,7 +151,10 @@ mod tests {
         assert_eq!(recent.since(9, &map), None, "before what is remembered");
         assert_eq!(recent.since(14, &map), None, "nothing is new");
         let changes = recent.since(11, &map).unwrap();
-        assert!(!versions[0].clone().change(changes), "to another version than it is for");
+        assert!(
+            !versions[0].clone().change(changes),
+            "to another version than it is for"
+        );
         recent.push(15, ChangedPart::All);
         map.version = 15;
         assert_eq!(recent.since(14, &map), None, "a pool is new");
@@ -146,8 +171,16 @@ mod tests {
         let more = map.pools[&PoolId(1)].rows.len() - 1;
         assert!(more > 2 && recent.since(1, &map).is_some());
         map.pools.get_mut(&PoolId(1)).unwrap().rows.truncate(3);
-        assert_eq!(recent.since(1, &map), None, "two of three rows are most of it");
-        map.pools.get_mut(&PoolId(1)).unwrap().rows.resize(4, PgRow::new(vec![]));
+        assert_eq!(
+            recent.since(1, &map),
+            None,
+            "two of three rows are most of it"
+        );
+        map.pools
+            .get_mut(&PoolId(1))
+            .unwrap()
+            .rows
+            .resize(4, PgRow::new(vec![]));
         assert_eq!(recent.since(1, &map).unwrap().rows.len(), 2);
         for _ in 0..MAX_CHANGES {
             map.version += 1;

@@ -90,9 +90,17 @@ impl Auditor {
     /// Adds one key-value pair to the recount.
     pub fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let bad = || StoreError("a key in the state database is corrupt".into());
-        let digest = |at: usize| key.get(at..at + 32).and_then(|d| d.try_into().ok()).ok_or_else(bad);
-        let number =
-            |at: usize| key.get(at..).and_then(|n| n.try_into().ok()).map(u64::from_be_bytes).ok_or_else(bad);
+        let digest = |at: usize| {
+            key.get(at..at + 32)
+                .and_then(|d| d.try_into().ok())
+                .ok_or_else(bad)
+        };
+        let number = |at: usize| {
+            key.get(at..)
+                .and_then(|n| n.try_into().ok())
+                .map(u64::from_be_bytes)
+                .ok_or_else(bad)
+        };
         match key.first() {
             Some(b'k') => self.counters = decode(value)?,
             Some(b'f') => self.take_file(FileId(digest(1)?), &decode(value)?),
@@ -104,17 +112,31 @@ impl Auditor {
             Some(b'u') => {
                 let (_, pool, _) = keys::parse_upload_part(key).ok_or_else(bad)?;
                 let part: StagedPart = decode(value)?;
-                self.references.add_owner(part.list, MAX_PIECES_PER_COMMIT as u64, &[pool]);
+                self.references
+                    .add_owner(part.list, MAX_PIECES_PER_COMMIT as u64, &[pool]);
                 self.parts.push(part);
             }
             Some(b'c') => {
-                let pool = key.get(1..3).and_then(|p| p.try_into().ok()).map(u16::from_be_bytes);
-                self.take_chunk(PoolId(pool.ok_or_else(bad)?), ChunkId(digest(3)?), &decode(value)?);
+                let pool = key
+                    .get(1..3)
+                    .and_then(|p| p.try_into().ok())
+                    .map(u16::from_be_bytes);
+                self.take_chunk(
+                    PoolId(pool.ok_or_else(bad)?),
+                    ChunkId(digest(3)?),
+                    &decode(value)?,
+                );
             }
             Some(b's') => {
-                let pool = key.get(1..3).and_then(|p| p.try_into().ok()).map(u16::from_be_bytes);
+                let pool = key
+                    .get(1..3)
+                    .and_then(|p| p.try_into().ok())
+                    .map(u16::from_be_bytes);
                 let digests: Vec<PieceDigest> = decode(value)?;
-                *self.digests.entry(PoolId(pool.ok_or_else(bad)?)).or_default() += digests.len() as u64;
+                *self
+                    .digests
+                    .entry(PoolId(pool.ok_or_else(bad)?))
+                    .or_default() += digests.len() as u64;
             }
             Some(b'p') => {
                 let pool: Pool = decode(value)?;
@@ -123,10 +145,17 @@ impl Auditor {
                 }
             }
             Some(b'o') => {
-                let bucket = key[1..].split(|&b| b == 0).next().and_then(|b| std::str::from_utf8(b).ok());
+                let bucket = key[1..]
+                    .split(|&b| b == 0)
+                    .next()
+                    .and_then(|b| std::str::from_utf8(b).ok());
                 let object: ObjectRecord = decode(value)?;
-                let content = self.contents.entry(bucket.ok_or_else(bad)?.to_string()).or_default();
-                (content.objects, content.bytes) = (content.objects + 1, content.bytes + object.size);
+                let content = self
+                    .contents
+                    .entry(bucket.ok_or_else(bad)?.to_string())
+                    .or_default();
+                (content.objects, content.bytes) =
+                    (content.objects + 1, content.bytes + object.size);
                 self.references.names.count(object.file);
             }
             Some(b'x') => {
@@ -139,7 +168,10 @@ impl Auditor {
             }
             Some(b'C') => {
                 let (bucket, ..) = keys::parse_trash(&key[1..]).ok_or_else(bad)?;
-                self.contents.entry(bucket.to_string()).or_default().shared_bytes += decode::<u64>(value)?;
+                self.contents
+                    .entry(bucket.to_string())
+                    .or_default()
+                    .shared_bytes += decode::<u64>(value)?;
             }
             Some(b'b') => {
                 let bucket: Bucket = decode(value)?;
@@ -175,14 +207,16 @@ impl Auditor {
         self.references.indexed.expect(id, record.references);
         for (at, length) in list_lengths(record).enumerate() {
             // No list has the number 0, so a missing one is reported.
-            self.references.add_owner(lists.get(at).copied().unwrap_or(0), length, &record.pools);
+            self.references
+                .add_owner(lists.get(at).copied().unwrap_or(0), length, &record.pools);
         }
     }
 
     fn take_chunk(&mut self, pool: PoolId, id: ChunkId, record: &ChunkRecord) {
         let is_marked = record.condemned.is_some();
-        for sum in
-            [self.pools.entry(pool).or_default()].into_iter().chain(is_marked.then_some(&mut self.marked))
+        for sum in [self.pools.entry(pool).or_default()]
+            .into_iter()
+            .chain(is_marked.then_some(&mut self.marked))
         {
             sum.chunks += 1;
             sum.bytes += u64::from(record.length);
@@ -202,23 +236,61 @@ impl Auditor {
         let c = &self.counters;
         let chunks = self.pools.values().map(|pool| pool.chunks).sum();
         check("files", c.files, self.files);
-        check("objects", c.objects, self.contents.values().map(|c| c.objects).sum());
-        check("noncurrent versions", c.trash, self.contents.values().map(|c| c.trash).sum());
-        check("chunks queued for deletion", c.condemned.chunks, self.condemned);
+        check(
+            "objects",
+            c.objects,
+            self.contents.values().map(|c| c.objects).sum(),
+        );
+        check(
+            "noncurrent versions",
+            c.trash,
+            self.contents.values().map(|c| c.trash).sum(),
+        );
+        check(
+            "chunks queued for deletion",
+            c.condemned.chunks,
+            self.condemned,
+        );
         check("chunks in all placement groups", self.groups, chunks);
         for (disk, count) in &c.tickets {
-            check(&format!("repair tickets of {disk}"), *count, self.tickets.get(disk).copied().unwrap_or(0));
+            check(
+                &format!("repair tickets of {disk}"),
+                *count,
+                self.tickets.get(disk).copied().unwrap_or(0),
+            );
         }
-        check("event log records", c.events.min(wmall_proto::event::MAX_EVENTS), self.events);
+        check(
+            "event log records",
+            c.events.min(wmall_proto::event::MAX_EVENTS),
+            self.events,
+        );
         check("audit log records", c.acts, self.acts.len() as u64);
         let mut last = [0; 32];
-        let broken =
-            self.acts.values().filter(|(hash, before)| std::mem::replace(&mut last, *hash) != *before);
-        check("audit log records that break the hash chain", 0, broken.count() as u64);
-        check("last audit record matches the stored hash (1 = yes)", 1, u64::from(last == c.last_act));
+        let broken = self
+            .acts
+            .values()
+            .filter(|(hash, before)| std::mem::replace(&mut last, *hash) != *before);
+        check(
+            "audit log records that break the hash chain",
+            0,
+            broken.count() as u64,
+        );
+        check(
+            "last audit record matches the stored hash (1 = yes)",
+            1,
+            u64::from(last == c.last_act),
+        );
         self.check_pools(&mut check);
-        check("files that are neither referenced nor pinned", 0, self.unused_files);
-        check("chunks whose deletion mark contradicts their references", 0, self.wrongly_marked);
+        check(
+            "files that are neither referenced nor pinned",
+            0,
+            self.unused_files,
+        );
+        check(
+            "chunks whose deletion mark contradicts their references",
+            0,
+            self.wrongly_marked,
+        );
         let unknown = |name: &&String| !self.buckets.contains_key(*name);
         check(
             "nonexistent buckets that contain objects",
@@ -227,20 +299,42 @@ impl Auditor {
         );
         for (name, bucket) in &self.buckets {
             let counted = self.contents.get(name).copied().unwrap_or_default();
-            check(&format!("objects in bucket {name}"), bucket.objects, counted.objects);
-            check(&format!("bytes in bucket {name}"), bucket.bytes, counted.bytes);
-            check(&format!("noncurrent versions in bucket {name}"), bucket.trash, counted.trash);
+            check(
+                &format!("objects in bucket {name}"),
+                bucket.objects,
+                counted.objects,
+            );
+            check(
+                &format!("bytes in bucket {name}"),
+                bucket.bytes,
+                counted.bytes,
+            );
+            check(
+                &format!("noncurrent versions in bucket {name}"),
+                bucket.trash,
+                counted.trash,
+            );
             check(
                 &format!("noncurrent bytes in bucket {name}"),
                 bucket.trash_bytes + counted.shared_bytes,
                 counted.trash_bytes,
             );
             let meant = |part: &StagedPart| {
-                part.bucket.as_ref().is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
+                part.bucket
+                    .as_ref()
+                    .is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
             };
-            let staged = self.parts.iter().filter(|part| meant(part)).map(|part| part.bytes());
+            let staged = self
+                .parts
+                .iter()
+                .filter(|part| meant(part))
+                .map(|part| part.bytes());
             let staged = staged.chain(self.multipart_bytes.get(&bucket.made_at).copied());
-            check(&format!("staged upload bytes in bucket {name}"), bucket.staged_bytes, staged.sum());
+            check(
+                &format!("staged upload bytes in bucket {name}"),
+                bucket.staged_bytes,
+                staged.sum(),
+            );
         }
         troubles.extend(self.references.differences(self.is_indexed));
         troubles.truncate(MAX_INCONSISTENCIES);
@@ -256,13 +350,29 @@ impl Auditor {
     fn check_pools(&self, check: &mut impl FnMut(&str, u64, u64)) {
         for (pool, says) in &self.counters.pools {
             let counted = self.pools.get(pool).copied().unwrap_or_default();
-            check(&format!("chunks in pool {}", pool.0), says.chunks, counted.chunks);
-            check(&format!("bytes in pool {}", pool.0), says.bytes, counted.bytes);
+            check(
+                &format!("chunks in pool {}", pool.0),
+                says.chunks,
+                counted.chunks,
+            );
+            check(
+                &format!("bytes in pool {}", pool.0),
+                says.bytes,
+                counted.bytes,
+            );
             let digests = says.chunks * self.striped.get(pool).copied().unwrap_or(0);
             let there = self.digests.get(pool).copied().unwrap_or(0);
             check(&format!("shard digests in pool {}", pool.0), digests, there);
         }
-        check("chunks marked for deletion", self.counters.condemned.chunks, self.marked.chunks);
-        check("bytes of chunks marked for deletion", self.counters.condemned.bytes, self.marked.bytes);
+        check(
+            "chunks marked for deletion",
+            self.counters.condemned.chunks,
+            self.marked.chunks,
+        );
+        check(
+            "bytes of chunks marked for deletion",
+            self.counters.condemned.bytes,
+            self.marked.bytes,
+        );
     }
 }

@@ -28,6 +28,9 @@ impl StagedPart {
     }
 
     pub(crate) fn sum(&self) -> PartSum {
-        PartSum { root: self.root, block: self.block }
+        PartSum {
+            root: self.root,
+            block: self.block,
+        }
     }
 }

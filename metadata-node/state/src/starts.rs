@@ -38,7 +38,10 @@ pub(crate) struct CloneSeen {
 impl NodeStarts {
     /// Returns a copy with the process cleared, so that the node has to register again.
     pub(crate) fn without_process(&self) -> Self {
-        Self { process: NO_PROCESS, ..self.clone() }
+        Self {
+            process: NO_PROCESS,
+            ..self.clone()
+        }
     }
 
     /// Returns whether a registering disk is a stale copy (lower start count) or a duplicate (same count,

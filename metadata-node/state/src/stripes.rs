@@ -24,10 +24,16 @@ impl Context<'_> {
         digests: &[PieceDigest],
         held: &[u8],
     ) -> Result<(), Refusal> {
-        let wanted = if scheme.is_striped() { scheme.width() } else { 0 };
+        let wanted = if scheme.is_striped() {
+            scheme.width()
+        } else {
+            0
+        };
         if digests.len() != wanted {
-            let reason =
-                format!("chunk {chunk} has {} shard digests, but {wanted} are required", digests.len());
+            let reason = format!(
+                "chunk {chunk} has {} shard digests, but {wanted} are required",
+                digests.len()
+            );
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
         if wanted == 0 {
@@ -40,8 +46,9 @@ impl Context<'_> {
             digests[slot] == UNKNOWN_DIGEST || known.is_some_and(|known| *known != digests[slot])
         };
         if let Some(slot) = held.iter().find(differs) {
-            let reason =
-                format!("the digest for slot {slot} of chunk {chunk} does not match the committed shard");
+            let reason = format!(
+                "the digest for slot {slot} of chunk {chunk} does not match the committed shard"
+            );
             return Err(RpcError::new(ErrorCode::BadReceipt, reason).into());
         }
         Ok(())
@@ -60,7 +67,9 @@ impl Context<'_> {
         let Some(mut bound): Option<Vec<PieceDigest>> = self.txn.get(&key)? else {
             return Ok(*digest == chunk.0);
         };
-        let Some(known) = bound.get_mut(usize::from(slot)) else { return Ok(false) };
+        let Some(known) = bound.get_mut(usize::from(slot)) else {
+            return Ok(false);
+        };
         if *known == UNKNOWN_DIGEST {
             *known = *digest;
             self.txn.put(key, &bound);
@@ -83,6 +92,9 @@ impl State {
     /// Returns a chunk's shard digests. The list is empty in a replicated pool.
     pub fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Result<Vec<PieceDigest>, StoreError> {
         let stored = self.store.get(&keys::digests(pool, chunk))?;
-        Ok(stored.map(|bytes| decode(&bytes)).transpose()?.unwrap_or_default())
+        Ok(stored
+            .map(|bytes| decode(&bytes))
+            .transpose()?
+            .unwrap_or_default())
     }
 }

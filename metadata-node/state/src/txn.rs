@@ -24,12 +24,22 @@ pub(crate) struct Txn<'a> {
 
 impl<'a> Txn<'a> {
     pub(crate) fn new(store: &'a dyn Store) -> Self {
-        Self { store, kept: Changes::new(), pending: Changes::new(), read: RefCell::default() }
+        Self {
+            store,
+            kept: Changes::new(),
+            pending: Changes::new(),
+            read: RefCell::default(),
+        }
     }
 
     pub(crate) fn get<T: Decode<()>>(&self, key: &[u8]) -> Result<Option<T>, StoreError> {
         let mut read = self.read.borrow_mut();
-        if let Some(known) = self.pending.get(key).or_else(|| self.kept.get(key)).or_else(|| read.get(key)) {
+        if let Some(known) = self
+            .pending
+            .get(key)
+            .or_else(|| self.kept.get(key))
+            .or_else(|| read.get(key))
+        {
             return known.as_deref().map(decode).transpose();
         }
         let stored = self.store.get(key)?;
@@ -37,7 +47,10 @@ impl<'a> Txn<'a> {
         if read.len() >= READ_CACHE_ENTRIES {
             read.clear();
         }
-        if stored.as_ref().is_none_or(|bytes| bytes.len() <= MAX_CACHED_VALUE_BYTES) {
+        if stored
+            .as_ref()
+            .is_none_or(|bytes| bytes.len() <= MAX_CACHED_VALUE_BYTES)
+        {
             read.insert(key.to_vec(), stored);
         }
         value
@@ -57,7 +70,9 @@ impl<'a> Txn<'a> {
             last = page.into_iter().map(|(key, _)| key).rfind(stays).or(last);
         }
         for changes in [&self.kept, &self.pending] {
-            let under = changes.range(prefix.to_vec()..).take_while(|(k, _)| k.starts_with(prefix));
+            let under = changes
+                .range(prefix.to_vec()..)
+                .take_while(|(k, _)| k.starts_with(prefix));
             for (key, value) in under {
                 let removed = self.pending.get(key).is_some_and(Option::is_none);
                 if value.is_some() && !removed {
@@ -69,7 +84,11 @@ impl<'a> Txn<'a> {
     }
 
     /// Returns the first `limit` keys with `prefix`, taking the overlay into account.
-    pub(crate) fn first_under(&self, prefix: &[u8], limit: usize) -> Result<Vec<Vec<u8>>, StoreError> {
+    pub(crate) fn first_under(
+        &self,
+        prefix: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Vec<u8>>, StoreError> {
         self.first_after(prefix, None, limit)
     }
 
@@ -83,15 +102,21 @@ impl<'a> Txn<'a> {
         let (mut found, mut after) = (std::collections::BTreeSet::new(), start.map(<[u8]>::to_vec));
         let changed = |key: &Vec<u8>| self.pending.get(key).or_else(|| self.kept.get(key));
         while found.len() < limit {
-            let page = self.store.scan(prefix, after.as_deref(), PAGE.min(limit.max(8)))?;
+            let page = self
+                .store
+                .scan(prefix, after.as_deref(), PAGE.min(limit.max(8)))?;
             let Some((end, _)) = page.last() else { break };
             after = Some(end.clone());
             found.extend(
-                page.into_iter().map(|(key, _)| key).filter(|k| changed(k).is_none_or(Option::is_some)),
+                page.into_iter()
+                    .map(|(key, _)| key)
+                    .filter(|k| changed(k).is_none_or(Option::is_some)),
             );
         }
         for changes in [&self.kept, &self.pending] {
-            let under = changes.range(prefix.to_vec()..).take_while(|(k, _)| k.starts_with(prefix));
+            let under = changes
+                .range(prefix.to_vec()..)
+                .take_while(|(k, _)| k.starts_with(prefix));
             let follows = under.filter(|(key, _)| start.is_none_or(|start| key.as_slice() > start));
             let stays = follows.filter(|(key, _)| changed(key).is_some_and(Option::is_some));
             found.extend(stays.map(|(key, _)| key.clone()));
@@ -134,7 +159,10 @@ impl<'a> Txn<'a> {
 
     /// Returns the values of all keys with `prefix`.
     pub(crate) fn values<T: Decode<()>>(&self, prefix: &[u8]) -> Result<Vec<T>, StoreError> {
-        self.first_under(prefix, usize::MAX)?.iter().filter_map(|key| self.get(key).transpose()).collect()
+        self.first_under(prefix, usize::MAX)?
+            .iter()
+            .filter_map(|key| self.get(key).transpose())
+            .collect()
     }
 
     pub(crate) fn put<T: Encode>(&mut self, key: Vec<u8>, value: &T) {
@@ -191,7 +219,8 @@ impl<'a> Txn<'a> {
 
 /// Decodes a stored value. A failure means that the state database is corrupt.
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, StoreError> {
-    codec::decode(bytes).map_err(|e| StoreError(format!("a value in the state database is corrupt: {e}")))
+    codec::decode(bytes)
+        .map_err(|e| StoreError(format!("a value in the state database is corrupt: {e}")))
 }
 
 /// Calls `visit` for every pair whose key has `prefix`, reading a page at a time.
@@ -203,7 +232,9 @@ pub(crate) fn each(
     let mut after: Option<Vec<u8>> = None;
     loop {
         let page = store.scan(prefix, after.as_deref(), 4096)?;
-        let Some((last, _)) = page.last() else { return Ok(()) };
+        let Some((last, _)) = page.last() else {
+            return Ok(());
+        };
         after = Some(last.clone());
         for (key, value) in &page {
             visit(key, value)?;

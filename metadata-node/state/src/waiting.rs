@@ -19,8 +19,13 @@ const MIB: u64 = 1 << 20;
 
 /// Limits on the metadata bytes of staged parts, in total and per principal. A file of four million chunks
 /// needs about 135 MB, whatever its scheme.
-const WAITING: Bounds =
-    Bounds { room: 2048 * MIB, most: 512 * MIB, kept: 768 * MIB, first: 64 * MIB, reserve: 512 * MIB };
+const WAITING: Bounds = Bounds {
+    room: 2048 * MIB,
+    most: 512 * MIB,
+    kept: 768 * MIB,
+    first: 64 * MIB,
+    reserve: 512 * MIB,
+};
 /// Maximum number of uploads with staged parts per principal.
 const MAX_UPLOADS: usize = 256;
 
@@ -53,7 +58,8 @@ impl WaitingParts {
     pub(crate) fn load(store: &dyn Store) -> Result<Self, StoreError> {
         let mut waiting = Self::default();
         each(store, keys::PART_OWNERS, |key, value| {
-            let damaged = || StoreError("the key of a staged part's owner record is corrupt".into());
+            let damaged =
+                || StoreError("the key of a staged part's owner record is corrupt".into());
             let (upload, pool, _) = keys::parse_upload_part(key).ok_or_else(damaged)?;
             waiting.add((upload, pool), &decode(value)?);
             Ok(())
@@ -63,7 +69,11 @@ impl WaitingParts {
 
     fn standing(&self, owner: &Actor) -> Standing {
         let own = self.holders.get(owner).map_or(0, |own| own.bytes);
-        Standing { own, room: self.room, reserve: self.reserve }
+        Standing {
+            own,
+            room: self.room,
+            reserve: self.reserve,
+        }
     }
 
     /// Checks a new part against the limits. Returns its owner record, which says whether it is charged to
@@ -76,15 +86,20 @@ impl WaitingParts {
     ) -> Result<PartOwner, RpcError> {
         let uploads = self.holders.get(owner).map(|own| &own.uploads);
         if uploads.is_some_and(|u| u.len() >= MAX_UPLOADS && !u.contains_key(&upload)) {
-            let reason =
-                format!("{owner} has reached the limit of {MAX_UPLOADS} unfinished multi-part uploads");
+            let reason = format!(
+                "{owner} has reached the limit of {MAX_UPLOADS} unfinished multi-part uploads"
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT));
         }
         let part = WAITING.admit(self.standing(owner), owner.role.is_privileged(), bytes);
         match part {
             Ok(part) => {
                 let reserved = part == ShareKind::Reserve;
-                Ok(PartOwner { owner: owner.clone(), bytes, reserved })
+                Ok(PartOwner {
+                    owner: owner.clone(),
+                    bytes,
+                    reserved,
+                })
             }
             Err(Refusal::Own) => {
                 let reason = format!(
@@ -109,11 +124,17 @@ impl WaitingParts {
         let own = self.holders.entry(part.owner.clone()).or_default();
         own.bytes += part.bytes;
         *own.uploads.entry(upload).or_insert(0) += 1;
-        *if part.reserved { &mut self.reserve } else { &mut self.room } += part.bytes;
+        *if part.reserved {
+            &mut self.reserve
+        } else {
+            &mut self.room
+        } += part.bytes;
     }
 
     pub(crate) fn remove(&mut self, upload: (UploadId, PoolId), part: &PartOwner) {
-        let Some(own) = self.holders.get_mut(&part.owner) else { return };
+        let Some(own) = self.holders.get_mut(&part.owner) else {
+            return;
+        };
         lower(&mut own.bytes, part.bytes);
         if let Some(parts) = own.uploads.get_mut(&upload) {
             lower(parts, 1);
@@ -124,7 +145,11 @@ impl WaitingParts {
         if own.uploads.is_empty() {
             self.holders.remove(&part.owner);
         }
-        let sum = if part.reserved { &mut self.reserve } else { &mut self.room };
+        let sum = if part.reserved {
+            &mut self.reserve
+        } else {
+            &mut self.room
+        };
         lower(sum, part.bytes);
     }
 }
@@ -139,7 +164,10 @@ mod tests {
     use wmall_proto::Role;
 
     fn actor(role: Role, name: &str) -> Actor {
-        Actor { role, name: name.parse().unwrap() }
+        Actor {
+            role,
+            name: name.parse().unwrap(),
+        }
     }
 
     fn upload(n: u64) -> (UploadId, PoolId) {
@@ -151,7 +179,9 @@ mod tests {
         let mut waiting = WaitingParts::default();
         let hoarder = actor(Role::Client, "hoarder");
         let mut add = |who: &Actor, n: u64, mib: u64| {
-            let part = waiting.admit(who, upload(n), mib * MIB).map_err(|e| e.code)?;
+            let part = waiting
+                .admit(who, upload(n), mib * MIB)
+                .map_err(|e| e.code)?;
             waiting.add(upload(n), &part);
             Ok(part)
         };
@@ -184,7 +214,10 @@ mod tests {
         }
         let more = waiting.admit(&who, upload(999), 10).unwrap_err();
         assert_eq!(more.code, ErrorCode::OutOfBounds);
-        assert!(waiting.admit(&who, upload(5), 10).is_ok(), "one that has begun goes on");
+        assert!(
+            waiting.admit(&who, upload(5), 10).is_ok(),
+            "one that has begun goes on"
+        );
         waiting.remove(upload(5), &parts[5]);
         assert!(waiting.admit(&who, upload(999), 10).is_ok());
         for (n, part) in parts.iter().enumerate().filter(|(n, _)| *n != 5) {

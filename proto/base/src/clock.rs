@@ -5,5 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the milliseconds since the Unix epoch, or 0 if the clock is set before it.
 pub fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |d| d.as_millis() as u64)
 }

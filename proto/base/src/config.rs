@@ -66,18 +66,36 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
     load_with(path, variables.collect())
 }
 
-fn load_with<T: DeserializeOwned>(path: &Path, variables: Vec<(String, String)>) -> Result<T, ConfigError> {
+fn load_with<T: DeserializeOwned>(
+    path: &Path,
+    variables: Vec<(String, String)>,
+) -> Result<T, ConfigError> {
     let shown = path.display().to_string();
-    let text = crate::text::read(path).map_err(|source| ConfigError::Read { path: shown.clone(), source })?;
+    let text = crate::text::read(path).map_err(|source| ConfigError::Read {
+        path: shown.clone(),
+        source,
+    })?;
     let parse_error = |error: toml::de::Error| {
         let at = error.span().map_or(0, |s| s.start).min(text.len());
-        let line = text.as_bytes()[..at].iter().filter(|&&b| b == b'\n').count() + 1;
-        ConfigError::Parse { path: shown.clone(), line, why: error.message().to_string() }
+        let line = text.as_bytes()[..at]
+            .iter()
+            .filter(|&&b| b == b'\n')
+            .count()
+            + 1;
+        ConfigError::Parse {
+            path: shown.clone(),
+            line,
+            why: error.message().to_string(),
+        }
     };
     let mut table: Table = toml::from_str(&text).map_err(parse_error)?;
-    let invalid = |why| ConfigError::Invalid { path: shown.clone(), why };
+    let invalid = |why| ConfigError::Invalid {
+        path: shown.clone(),
+        why,
+    };
     let typed = if renamed::update(&mut table).map_err(invalid)? {
-        T::deserialize(Value::Table(table.clone())).map_err(|error| invalid(error.message().to_string()))
+        T::deserialize(Value::Table(table.clone()))
+            .map_err(|error| invalid(error.message().to_string()))
     } else {
         // Parse the text directly, because only then do errors carry a line number.
         toml::from_str::<T>(&text).map_err(parse_error)
@@ -89,11 +107,16 @@ fn load_with<T: DeserializeOwned>(path: &Path, variables: Vec<(String, String)>)
     for (name, value) in variables {
         overlay(&mut table, &name, &value)?;
     }
-    Value::Table(table).try_into().map_err(|error: toml::de::Error| match typed {
-        // If the file alone is invalid too, report that error, which has a line number.
-        Err(error) => error,
-        Ok(_) => ConfigError::Environment { variable: names.join(", "), why: error.message().to_string() },
-    })
+    Value::Table(table)
+        .try_into()
+        .map_err(|error: toml::de::Error| match typed {
+            // If the file alone is invalid too, report that error, which has a line number.
+            Err(error) => error,
+            Ok(_) => ConfigError::Environment {
+                variable: names.join(", "),
+                why: error.message().to_string(),
+            },
+        })
 }
 
 /// The source of a setting.
@@ -121,23 +144,36 @@ pub struct Setting {
 
 /// Returns every effective setting of a configuration file, including defaults and environment overrides.
 pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Setting>, ConfigError> {
-    let counts = Table::try_from(load::<T>(path)?).map_err(|e| ConfigError::Write(e.to_string()))?;
+    let counts =
+        Table::try_from(load::<T>(path)?).map_err(|e| ConfigError::Write(e.to_string()))?;
     let written = flat(&load_file::<Table>(path)?);
-    let variables: Vec<String> = std::env::vars().filter_map(|(name, _)| key_of(&name)).collect();
+    let variables: Vec<String> = std::env::vars()
+        .filter_map(|(name, _)| key_of(&name))
+        .collect();
     let origin = |key: &String| match key {
-        key if variables.iter().any(|set| set == key || set.starts_with(&format!("{key}."))) => {
+        key if variables
+            .iter()
+            .any(|set| set == key || set.starts_with(&format!("{key}."))) =>
+        {
             Origin::Environment
         }
         key if written.iter().any(|(known, _)| known == key) => Origin::File,
         _ => Origin::Default,
     };
-    let setting = |(key, value): (String, String)| Setting { origin: origin(&key), key, value };
+    let setting = |(key, value): (String, String)| Setting {
+        origin: origin(&key),
+        key,
+        value,
+    };
     Ok(flat(&counts).into_iter().map(setting).collect())
 }
 
 /// Returns the dotted key that an environment variable overrides, if any.
 fn key_of(variable: &str) -> Option<String> {
-    let key = variable.strip_prefix(ENV_PREFIX)?.replace("__", ".").to_ascii_lowercase();
+    let key = variable
+        .strip_prefix(ENV_PREFIX)?
+        .replace("__", ".")
+        .to_ascii_lowercase();
     Some(renamed::current_key(&key).to_string())
 }
 
@@ -147,7 +183,11 @@ pub fn flat(table: &Table) -> Vec<(String, String)> {
     for (key, value) in table {
         match value {
             Value::Table(section) => {
-                all.extend(flat(section).into_iter().map(|(inner, value)| (format!("{key}.{inner}"), value)));
+                all.extend(
+                    flat(section)
+                        .into_iter()
+                        .map(|(inner, value)| (format!("{key}.{inner}"), value)),
+                );
             }
             value => all.push((key.clone(), value.to_string())),
         }
@@ -167,11 +207,14 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
     let mut table = whole.clone();
     let reads_the_same = |table: &Table| {
         let read: Option<T> = Value::Table(table.clone()).try_into().ok();
-        read.and_then(|value| Table::try_from(&value).ok()).is_some_and(|read| read == whole)
+        read.and_then(|value| Table::try_from(&value).ok())
+            .is_some_and(|read| read == whole)
     };
     let mut left_out = Vec::new();
     for key in whole.keys() {
-        let Some(value) = table.remove(key) else { continue };
+        let Some(value) = table.remove(key) else {
+            continue;
+        };
         if reads_the_same(&table) {
             left_out.push((key, value));
             continue;
@@ -181,7 +224,9 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
         for at in 0..inner(&mut table, key).len() {
             let keys: Vec<String> = inner(&mut table, key)[at].keys().cloned().collect();
             for inside in keys {
-                let Some(value) = inner(&mut table, key)[at].remove(&inside) else { continue };
+                let Some(value) = inner(&mut table, key)[at].remove(&inside) else {
+                    continue;
+                };
                 if !reads_the_same(&table) {
                     inner(&mut table, key)[at].insert(inside, value);
                 }
@@ -189,8 +234,10 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
         }
     }
     let mut text: String = head.iter().map(|line| format!("# {line}\n")).collect();
-    let (sections, values): (Vec<_>, Vec<_>) =
-        whole.keys().filter_map(|key| table.get_key_value(key)).partition(|(_, value)| value.is_table());
+    let (sections, values): (Vec<_>, Vec<_>) = whole
+        .keys()
+        .filter_map(|key| table.get_key_value(key))
+        .partition(|(_, value)| value.is_table());
     for (key, value) in values {
         match value {
             Value::Array(items) if items.iter().any(Value::is_table) => {
@@ -203,14 +250,22 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
     }
     // Write a section with a single value as one dotted key.
     let (short, sections): (Vec<_>, Vec<_>) = sections.into_iter().partition(|(_, section)| {
-        section.as_table().is_some_and(|section| section.len() == 1 && !section.values().any(Value::is_table))
+        section
+            .as_table()
+            .is_some_and(|section| section.len() == 1 && !section.values().any(Value::is_table))
     });
     for (key, section) in short {
         text.extend(
-            section.as_table().into_iter().flatten().map(|(of, value)| format!("{key}.{of} = {value}\n")),
+            section
+                .as_table()
+                .into_iter()
+                .flatten()
+                .map(|(of, value)| format!("{key}.{of} = {value}\n")),
         );
     }
-    let commented = left_out.iter().filter(|(key, _)| shown.contains(&key.as_str()));
+    let commented = left_out
+        .iter()
+        .filter(|(key, _)| shown.contains(&key.as_str()));
     text.extend(commented.map(|(key, value)| format!("# {key} = {value}\n")));
     for (key, section) in sections {
         let section = Table::from_iter([(key.clone(), section.clone())]);
@@ -236,17 +291,27 @@ pub fn beside(file: &Path, path: &mut PathBuf) {
 /// Applies one environment override. A number in its name selects an array element, as in
 /// `WMALL__DISKS__0__MAX_BYTES`.
 fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError> {
-    let misfit = |why| ConfigError::Environment { variable: name.to_string(), why };
-    let key = name[ENV_PREFIX.len()..].replace("__", ".").to_ascii_lowercase();
+    let misfit = |why| ConfigError::Environment {
+        variable: name.to_string(),
+        why,
+    };
+    let key = name[ENV_PREFIX.len()..]
+        .replace("__", ".")
+        .to_ascii_lowercase();
     let (key, value) = renamed::convert(&key, typed(value)).map_err(misfit)?;
     let mut path = key.split('.');
-    let Some(last) = path.next_back() else { return Ok(()) };
+    let Some(last) = path.next_back() else {
+        return Ok(());
+    };
     let mut place = table;
     while let Some(section) = path.next() {
-        let next = match place.entry(section).or_insert_with(|| Value::Table(Table::new())) {
-            Value::Array(entries) => {
-                path.next().and_then(|index| entries.get_mut(index.parse::<usize>().ok()?))
-            }
+        let next = match place
+            .entry(section)
+            .or_insert_with(|| Value::Table(Table::new()))
+        {
+            Value::Array(entries) => path
+                .next()
+                .and_then(|index| entries.get_mut(index.parse::<usize>().ok()?)),
             other => Some(other),
         };
         let no_section = || misfit(format!("{section} is not a section, or has no such entry"));
@@ -258,7 +323,10 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
 
 /// Parses `text` as a TOML value, such as a number, boolean or array, and falls back to a plain string.
 pub fn typed(text: &str) -> Value {
-    let read = format!("v = {text}").parse::<Table>().ok().and_then(|mut table| table.remove("v"));
+    let read = format!("v = {text}")
+        .parse::<Table>()
+        .ok()
+        .and_then(|mut table| table.remove("v"));
     read.unwrap_or_else(|| Value::String(text.to_string()))
 }
 
@@ -285,7 +353,9 @@ mod tests {
     fn load_text(text: &str, variables: &[(&str, &str)]) -> Result<Sample, ConfigError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), text).unwrap();
-        let owned = variables.iter().map(|(k, v)| (k.to_string(), v.to_string()));
+        let owned = variables
+            .iter()
+            .map(|(k, v)| (k.to_string(), v.to_string()));
         load_with(file.path(), owned.collect())
     }
 
@@ -330,12 +400,19 @@ mod tests {
         let inner = BTreeMap::from([("tls".into(), BTreeMap::from([("port".into(), 1)]))]);
         let sections = Sections::from([("ops".into(), inner)]);
         let text = to_text(&sections, &[], &[]).unwrap();
-        assert_eq!(toml::from_str::<Sections>(&text).unwrap(), sections, "{text}");
+        assert_eq!(
+            toml::from_str::<Sections>(&text).unwrap(),
+            sections,
+            "{text}"
+        );
     }
 
     #[test]
     fn new_configuration_omits_defaults() {
-        let disk = |path: &str, size| Inner { path: path.into(), size };
+        let disk = |path: &str, size| Inner {
+            path: path.into(),
+            size,
+        };
         let value = Deep {
             name: "a".into(),
             ops: Some(Section { port: 7 }),
@@ -360,14 +437,23 @@ mod tests {
             let found = all.iter().find(|setting| setting.key == key).unwrap();
             (found.value.as_str(), found.origin)
         };
-        assert_eq!((shown("ops.port"), shown("grace")), (("7", Origin::File), ("0", Origin::Default)));
+        assert_eq!(
+            (shown("ops.port"), shown("grace")),
+            (("7", Origin::File), ("0", Origin::Default))
+        );
         assert_eq!(key_of("WMALL__OPS__LISTEN").as_deref(), Some("ops.listen"));
     }
 
     #[test]
     fn environment_overrides_the_file() {
         let sample = load_text(GOOD, &[("WMALL__OPS__PORT", "7"), ("WMALL__NAME", "b")]).unwrap();
-        assert_eq!(sample, Sample { name: "b".into(), ops: Section { port: 7 } });
+        assert_eq!(
+            sample,
+            Sample {
+                name: "b".into(),
+                ops: Section { port: 7 }
+            }
+        );
         assert!(matches!(
             load_text(GOOD, &[("WMALL__OPS__PORT", "many")]),
             Err(ConfigError::Environment { .. })

@@ -21,7 +21,11 @@ const SIZES: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "Ki
 /// several times, and before logging is set up.
 pub(crate) fn warn(text: String) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(text.clone()) {
+    if PRINTED
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .insert(text.clone())
+    {
         eprintln!("warning: {text}");
     }
 }
@@ -49,25 +53,33 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let trimmed = text.trim().trim_start_matches('+');
     let number = trimmed.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = unit_bytes(&trimmed[number.len()..].to_ascii_uppercase()).ok_or_else(invalid)?;
-    let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), ""));
+    let (whole, fraction) = number
+        .trim_end()
+        .split_once('.')
+        .unwrap_or((number.trim_end(), ""));
     let digits = format!("{whole}{fraction}");
     // "1.500" without a unit may mean fifteen hundred.
     let is_ambiguous = unit == 1 && !fraction.is_empty();
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) || is_ambiguous {
         return Err(invalid());
     }
-    let scaled = digits.parse::<u128>().ok().and_then(|digits| digits.checked_mul(unit));
-    let divisor = 10u128.checked_pow(fraction.len() as u32).ok_or_else(invalid)?;
+    let scaled = digits
+        .parse::<u128>()
+        .ok()
+        .and_then(|digits| digits.checked_mul(unit));
+    let divisor = 10u128
+        .checked_pow(fraction.len() as u32)
+        .ok_or_else(invalid)?;
     u64::try_from(scaled.ok_or_else(too_large)? / divisor).map_err(|_| too_large())
 }
 
 /// Formats a byte count in the largest unit that divides it exactly.
 pub fn show_bytes(bytes: u64) -> String {
     let whole = |(shift, _): &&(u32, &str)| bytes > 0 && bytes.trailing_zeros() >= *shift;
-    SIZES
-        .iter()
-        .find(whole)
-        .map_or_else(|| bytes.to_string(), |(shift, unit)| format!("{}{unit}", bytes >> shift))
+    SIZES.iter().find(whole).map_or_else(
+        || bytes.to_string(),
+        |(shift, unit)| format!("{}{unit}", bytes >> shift),
+    )
 }
 
 /// Parses a duration such as `500ms`, `14D` or `1h 30min`.
@@ -77,7 +89,9 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let (mut normal, mut number, mut months) = (String::new(), "", None);
     let mut rest = text.trim();
     while let Some(first) = rest.chars().next() {
-        let end = rest.find(|c: char| c.is_alphabetic() != first.is_alphabetic()).unwrap_or(rest.len());
+        let end = rest
+            .find(|c: char| c.is_alphabetic() != first.is_alphabetic())
+            .unwrap_or(rest.len());
         let (word, after) = rest.split_at(end);
         if word == "M" {
             months = Some(number.trim());
@@ -91,7 +105,9 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         format!("{text:?} is not a duration; write it with a unit, like 500ms, 10min or 14days")
     })?;
     if let Some(n) = months {
-        warn(format!("{n}M means {n} months; write {n}min for minutes, or {n}months to avoid this warning"));
+        warn(format!(
+            "{n}M means {n} months; write {n}min for minutes, or {n}months to avoid this warning"
+        ));
     }
     Ok(parsed)
 }
@@ -158,10 +174,17 @@ mod tests {
 
     #[test]
     fn shown_values_read_as_they_were() {
-        for (bytes, shown) in
-            [(0, "0"), (1, "1"), (1 << 10, "1KiB"), (64 << 30, "64GiB"), (3 << 19, "1536KiB")]
-        {
-            assert_eq!((show_bytes(bytes).as_str(), parse_bytes(shown)), (shown, Ok(bytes)));
+        for (bytes, shown) in [
+            (0, "0"),
+            (1, "1"),
+            (1 << 10, "1KiB"),
+            (64 << 30, "64GiB"),
+            (3 << 19, "1536KiB"),
+        ] {
+            assert_eq!(
+                (show_bytes(bytes).as_str(), parse_bytes(shown)),
+                (shown, Ok(bytes))
+            );
         }
         for (ms, shown) in [
             (0, "0ms"),
@@ -190,20 +213,39 @@ mod tests {
         ] {
             assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
         }
-        for text in ["1,5GB", "1.500", "1.2.3G", "GB", ".", "1e3", "10 G B", "10\u{e9}", &"9".repeat(50)] {
+        for text in [
+            "1,5GB",
+            "1.500",
+            "1.2.3G",
+            "GB",
+            ".",
+            "1e3",
+            "10 G B",
+            "10\u{e9}",
+            &"9".repeat(50),
+        ] {
             assert!(parse_bytes(text).is_err(), "{text}");
         }
-        for (text, same) in
-            [("14D", "14days"), ("2 Weeks", "14days"), ("1H30Min", "90m"), ("10M", "10months")]
-        {
+        for (text, same) in [
+            ("14D", "14days"),
+            ("2 Weeks", "14days"),
+            ("1H30Min", "90m"),
+            ("10M", "10months"),
+        ] {
             assert_eq!(show_ms(parse_ms(text).unwrap()), same);
         }
     }
 
     #[test]
     fn other_spellings_are_read_and_nonsense_is_not() {
-        assert_eq!((parse_bytes("64K"), parse_bytes("4MiB")), (Ok(65_536), Ok(4 << 20)));
-        assert_eq!((parse_ms("10min"), parse_ms("1h 30m")), (Ok(600_000), Ok(5_400_000)));
+        assert_eq!(
+            (parse_bytes("64K"), parse_bytes("4MiB")),
+            (Ok(65_536), Ok(4 << 20))
+        );
+        assert_eq!(
+            (parse_ms("10min"), parse_ms("1h 30m")),
+            (Ok(600_000), Ok(5_400_000))
+        );
         for text in ["4X", "", "99999999999T", "-1"] {
             assert!(parse_bytes(text).is_err(), "{text}");
         }

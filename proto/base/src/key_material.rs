@@ -19,23 +19,31 @@ const HEADS: [&str; 7] = [
 
 fn is_key(bytes: &[u8]) -> bool {
     let text = crate::text::decode(bytes).unwrap_or_else(|| String::from_utf8_lossy(bytes).into());
-    let mut lines =
-        text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let mut lines = text
+        .split(['\n', '\r'])
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     // A PEM key may follow its certificates.
-    lines.clone().any(|line| line.starts_with("-----BEGIN ") && line.ends_with("PRIVATE KEY-----"))
-        || lines.next().is_some_and(|first| HEADS.iter().any(|head| first.starts_with(head)))
+    lines
+        .clone()
+        .any(|line| line.starts_with("-----BEGIN ") && line.ends_with("PRIVATE KEY-----"))
+        || lines
+            .next()
+            .is_some_and(|first| HEADS.iter().any(|head| first.starts_with(head)))
 }
 
 /// Fails if `path` holds a key, a keyring, a keystore or a credential, or cannot be read to rule that out.
 pub fn protect(path: &Path) -> io::Result<()> {
-    if !path.metadata().is_ok_and(|file| file.is_file() && (1..=MAX_BYTES).contains(&file.len())) {
+    if !path
+        .metadata()
+        .is_ok_and(|file| file.is_file() && (1..=MAX_BYTES).contains(&file.len()))
+    {
         return Ok(());
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     if is_key(&bytes) {
-        let reason =
-            "it holds a key, which is never overwritten or removed; move the key, or choose another file";
+        let reason = "it holds a key, which is never overwritten or removed; move the key, or choose another file";
         return Err(io::Error::new(ErrorKind::AlreadyExists, reason));
     }
     Ok(())
@@ -48,12 +56,24 @@ mod tests {
     #[test]
     fn a_key_is_recognised_however_an_editor_saved_it() {
         let pem = "-----BEGIN CERTIFICATE-----\nAA\n-----BEGIN EC PRIVATE KEY-----\n";
-        for key in ["wmall member secret 1\n00\n", "# public key\nAGE-SECRET-KEY-1X\n", pem] {
+        for key in [
+            "wmall member secret 1\n00\n",
+            "# public key\nAGE-SECRET-KEY-1X\n",
+            pem,
+        ] {
             let edited = format!("\u{feff}\r\n  {}", key.replace('\n', "\r"));
             let utf16 = Vec::from_iter(edited.encode_utf16().flat_map(u16::to_le_bytes));
-            assert!([key.as_bytes(), edited.as_bytes(), &utf16].into_iter().all(is_key), "{key}");
+            assert!(
+                [key.as_bytes(), edited.as_bytes(), &utf16]
+                    .into_iter()
+                    .all(is_key),
+                "{key}"
+            );
         }
         assert!(is_key(b"wmall keyring 1\n\xff\x00"));
-        assert!(!is_key(b"notes\nwmall credential fetch\n") && !is_key(b"-----BEGIN CERTIFICATE-----\n"));
+        assert!(
+            !is_key(b"notes\nwmall credential fetch\n")
+                && !is_key(b"-----BEGIN CERTIFICATE-----\n")
+        );
     }
 }

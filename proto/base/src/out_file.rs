@@ -25,7 +25,10 @@ pub const MAX_NAME_PREFIX_BYTES: usize = 200;
 const MAX_LINKS: usize = 40;
 
 /// Temporary files and directories that this process has created and not yet published or removed.
-static UNFINISHED: Mutex<Unfinished> = Mutex::new(Unfinished { ends: false, paths: BTreeSet::new() });
+static UNFINISHED: Mutex<Unfinished> = Mutex::new(Unfinished {
+    ends: false,
+    paths: BTreeSet::new(),
+});
 
 struct Unfinished {
     /// Set when the process is exiting; no new file may be created.
@@ -42,7 +45,9 @@ fn unfinished() -> MutexGuard<'static, Unfinished> {
 pub fn remove_all() {
     let mut unfinished = unfinished();
     unfinished.ends = true;
-    std::mem::take(&mut unfinished.paths).iter().for_each(|path| remove(path));
+    std::mem::take(&mut unfinished.paths)
+        .iter()
+        .for_each(|path| remove(path));
 }
 
 /// Removes a file or directory, ignoring errors: they cannot be reported during a drop or at exit.
@@ -64,7 +69,10 @@ impl TempPath {
         let path = parent(target).join(temporary_name(name, crate::random::bytes()));
         let mut unfinished = unfinished();
         if unfinished.ends {
-            return Err(io::Error::new(ErrorKind::Interrupted, "the process is exiting"));
+            return Err(io::Error::new(
+                ErrorKind::Interrupted,
+                "the process is exiting",
+            ));
         }
         let made = make(&path)?;
         unfinished.paths.insert(path.clone());
@@ -88,13 +96,17 @@ impl Drop for TempPath {
 fn temporary_name(name: &OsStr, random: [u8; 8]) -> OsString {
     let mut out = OsString::from(".");
     let bytes = name.as_bytes();
-    out.push(OsStr::from_bytes(&bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)]));
+    out.push(OsStr::from_bytes(
+        &bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)],
+    ));
     out.push(format!(".{:016x}{SUFFIX}", u64::from_be_bytes(random)));
     out
 }
 
 fn parent(path: &Path) -> &Path {
-    path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    path.parent()
+        .filter(|p| !p.as_os_str().is_empty())
+        .unwrap_or(Path::new("."))
 }
 
 /// The kind of a target, after following symbolic links.
@@ -109,7 +121,10 @@ enum Kind {
 fn kind_of(target: &Path) -> io::Result<Kind> {
     let mut path = target.to_path_buf();
     for _ in 0..MAX_LINKS {
-        let name = path.file_name().ok_or(ErrorKind::IsADirectory)?.to_os_string();
+        let name = path
+            .file_name()
+            .ok_or(ErrorKind::IsADirectory)?
+            .to_os_string();
         let folder = parent(&path).canonicalize()?;
         path = folder.join(name);
         // An open descriptor. It may refer to a regular file, but that file is not ours to replace.
@@ -163,23 +178,40 @@ impl OutFile {
     /// Starts writing a file that will be published at `target`. Opening a pipe blocks until it has a reader.
     /// Fails if `target` [holds a key](crate::key_material).
     pub fn create(target: &Path) -> io::Result<Self> {
-        regular_path(target)?.as_deref().map(crate::key_material::protect).transpose()?;
+        regular_path(target)?
+            .as_deref()
+            .map(crate::key_material::protect)
+            .transpose()?;
         Self::create_over_key(target)
     }
 
     /// Like [`Self::create`], for a caller that has checked that replacing `target` loses no key.
     pub fn create_over_key(target: &Path) -> io::Result<Self> {
         let target = match kind_of(target)? {
-            Kind::Special(path) => return Ok(Self { file: open_special(&path)?, beside: None }),
+            Kind::Special(path) => {
+                return Ok(Self {
+                    file: open_special(&path)?,
+                    beside: None,
+                });
+            }
             Kind::Plain(path) => path,
         };
-        let new = |path: &Path| OpenOptions::new().read(true).write(true).create_new(true).open(path);
+        let new = |path: &Path| {
+            OpenOptions::new()
+                .read(true)
+                .write(true)
+                .create_new(true)
+                .open(path)
+        };
         let (beside, file) = TempPath::make(&target, new)?;
         // Preserve the permissions of the file being replaced.
         if let Ok(meta) = fs::metadata(&target) {
             file.set_permissions(Permissions::from_mode(meta.permissions().mode() & 0o777))?;
         }
-        Ok(Self { file, beside: Some((beside, target)) })
+        Ok(Self {
+            file,
+            beside: Some((beside, target)),
+        })
     }
 
     /// Returns the file handle to write to.
@@ -195,7 +227,8 @@ impl OutFile {
     /// Returns a path for callers that write and verify by path: the temporary file if there is one, or else
     /// a file in `scratch`.
     pub fn staged(&self, scratch: &ScratchFolder) -> PathBuf {
-        self.path().map_or_else(|| scratch.path().join("staged"), Path::to_path_buf)
+        self.path()
+            .map_or_else(|| scratch.path().join("staged"), Path::to_path_buf)
     }
 
     /// Like [`OutFile::publish`], for contents that were written to the path from [`OutFile::staged`].
@@ -212,7 +245,12 @@ impl OutFile {
         let Some((beside, target)) = beside else {
             return match file.sync_all() {
                 // Pipes and most devices have nothing to sync.
-                Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::InvalidInput | ErrorKind::Unsupported
+                    ) =>
+                {
                     Ok(())
                 }
                 synced => synced,
@@ -237,7 +275,9 @@ impl ScratchFolder {
             Kind::Plain(path) => path,
             Kind::Special(_) => std::env::temp_dir().join("wmall"),
         };
-        Ok(Self(TempPath::make(&target, |path| fs::create_dir(path))?.0))
+        Ok(Self(
+            TempPath::make(&target, |path| fs::create_dir(path))?.0,
+        ))
     }
 
     /// Returns the path of the directory.
@@ -253,8 +293,10 @@ mod tests {
     use super::*;
 
     fn names(folder: &Path) -> Vec<String> {
-        let mut names: Vec<String> =
-            fs::read_dir(folder).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names: Vec<String> = fs::read_dir(folder)
+            .unwrap()
+            .map(|e| e.unwrap().file_name().into_string().unwrap())
+            .collect();
         names.sort();
         names
     }
@@ -268,7 +310,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let target = folder.path().join("name");
         fs::write(folder.path().join("name.part"), "the user's own").unwrap();
-        let (mut one, mut other) = (OutFile::create(&target).unwrap(), OutFile::create(&target).unwrap());
+        let (mut one, mut other) = (
+            OutFile::create(&target).unwrap(),
+            OutFile::create(&target).unwrap(),
+        );
         write(&mut one, b"one, and longer");
         write(&mut other, b"other");
         assert!(!target.exists(), "nothing is there before it is whole");
@@ -277,7 +322,10 @@ mod tests {
         one.publish().unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"one, and longer");
         assert_eq!(names(folder.path()), ["name", "name.part"]);
-        assert_eq!(fs::read(folder.path().join("name.part")).unwrap(), b"the user's own");
+        assert_eq!(
+            fs::read(folder.path().join("name.part")).unwrap(),
+            b"the user's own"
+        );
     }
 
     #[test]
@@ -288,7 +336,12 @@ mod tests {
         let mut out = OutFile::create(&target).unwrap();
         write(&mut out, b"half");
         let there = names(folder.path());
-        assert!(there.iter().any(|n| n.starts_with(".name.") && n.ends_with(SUFFIX)), "{there:?}");
+        assert!(
+            there
+                .iter()
+                .any(|n| n.starts_with(".name.") && n.ends_with(SUFFIX)),
+            "{there:?}"
+        );
         drop(out);
         let scratch = ScratchFolder::beside(&target).unwrap();
         fs::write(scratch.path().join("file"), "x").unwrap();
@@ -309,12 +362,18 @@ mod tests {
         out.publish().unwrap();
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::read(&target).unwrap(), b"after");
-        assert_eq!(fs::metadata(&target).unwrap().permissions().mode() & 0o777, 0o640);
+        assert_eq!(
+            fs::metadata(&target).unwrap().permissions().mode() & 0o777,
+            0o640
+        );
         // A dangling link is followed too. A directory is not a valid target.
         fs::remove_file(&target).unwrap();
         OutFile::create(&link).unwrap().publish().unwrap();
         assert_eq!(names(folder.path()), ["link", "name"]);
-        assert_eq!(OutFile::create(folder.path()).unwrap_err().kind(), ErrorKind::IsADirectory);
+        assert_eq!(
+            OutFile::create(folder.path()).unwrap_err().kind(),
+            ErrorKind::IsADirectory
+        );
     }
 
     #[test]
@@ -326,11 +385,17 @@ mod tests {
         write(&mut null, b"gone");
         null.publish().unwrap();
         assert!(!fs::metadata("/dev/null").unwrap().is_file());
-        assert!(matches!(kind_of(Path::new("/dev/stdout")), Ok(Kind::Special(_))), "whatever it leads to");
+        assert!(
+            matches!(kind_of(Path::new("/dev/stdout")), Ok(Kind::Special(_))),
+            "whatever it leads to"
+        );
 
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
-        let made = std::process::Command::new("mkfifo").arg(&pipe).status().unwrap();
+        let made = std::process::Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap();
         assert!(made.success());
         let reader = std::thread::spawn({
             let pipe = pipe.clone();

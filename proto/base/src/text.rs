@@ -7,7 +7,12 @@ pub use wmall_proto::text::{decode, hex_digits};
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte order mark. The mark is dropped.
 pub fn read(path: &Path) -> io::Result<String> {
-    let not_text = || io::Error::new(io::ErrorKind::InvalidData, "not a text file; save it as UTF-8");
+    let not_text = || {
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            "not a text file; save it as UTF-8",
+        )
+    };
     decode(&std::fs::read(path)?).ok_or_else(not_text)
 }
 

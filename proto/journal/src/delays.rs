@@ -36,7 +36,11 @@ impl Times {
             Some((last, longest)) if *last >= second => *longest = took.max(*longest),
             _ => self.ended.push_back((second, took)),
         }
-        while self.ended.front().is_some_and(|(at, _)| at / MINUTE + MINUTES < second / MINUTE) {
+        while self
+            .ended
+            .front()
+            .is_some_and(|(at, _)| at / MINUTE + MINUTES < second / MINUTE)
+        {
             self.ended.pop_front();
         }
     }
@@ -53,7 +57,10 @@ impl Times {
 
 impl Delays {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { start: now, times: Mutex::default() }
+        Self {
+            start: now,
+            times: Mutex::default(),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Times> {
@@ -92,26 +99,33 @@ impl Delays {
     }
 
     fn note(&self, begun: Instant, now: Instant) {
-        self.lock().note(self.second(now), now.saturating_duration_since(begun));
+        self.lock()
+            .note(self.second(now), now.saturating_duration_since(begun));
     }
 
     /// Returns how long the write in progress has been running, or zero if there is none.
     pub(crate) fn write_in_progress_for(&self, now: Instant) -> Duration {
-        self.lock().begun.map_or(Duration::ZERO, |begun| now.saturating_duration_since(begun))
+        self.lock()
+            .begun
+            .map_or(Duration::ZERO, |begun| now.saturating_duration_since(begun))
     }
 
     /// Returns the second-highest latency of the last minute, or the age of the write in progress if that is
     /// higher.
     pub(crate) fn slow(&self, now: Instant) -> Duration {
         let (second, under_way) = (self.second(now), self.write_in_progress_for(now));
-        self.lock().second_longest((second + 1).saturating_sub(MINUTE)..second + 1).max(under_way)
+        self.lock()
+            .second_longest((second + 1).saturating_sub(MINUTE)..second + 1)
+            .max(under_way)
     }
 
     /// Returns the sustained latency: the minimum, over the last ten full minutes, of each minute's
     /// second-highest latency. Returns zero during the first ten minutes.
     pub(crate) fn lasting(&self, now: Instant) -> Duration {
         let minute = self.second(now) / MINUTE;
-        let Some(first) = minute.checked_sub(MINUTES) else { return Duration::ZERO };
+        let Some(first) = minute.checked_sub(MINUTES) else {
+            return Duration::ZERO;
+        };
         let times = self.lock();
         let of = |minute: u64| times.second_longest(minute * MINUTE..(minute + 1) * MINUTE);
         (first..minute).map(of).min().unwrap_or_default()
@@ -145,7 +159,11 @@ mod tests {
         write(5000, 7500);
         assert_eq!(delays.slow(at(7500)), ms(2500));
         assert_eq!(delays.slow(at(63_999)), ms(2500));
-        assert_eq!(delays.slow(at(64_000)), ms(0), "the other one is a minute old");
+        assert_eq!(
+            delays.slow(at(64_000)),
+            ms(0),
+            "the other one is a minute old"
+        );
         assert_eq!(delays.slow(at(90_000)), ms(0));
     }
 
@@ -154,11 +172,20 @@ mod tests {
         let start = Instant::now();
         let delays = Delays::new(start);
         delays.begin(start);
-        assert_eq!(delays.slow(start + Duration::from_secs(20)), Duration::from_secs(20));
-        assert_eq!(delays.write_in_progress_for(start + Duration::from_secs(20)), Duration::from_secs(20));
+        assert_eq!(
+            delays.slow(start + Duration::from_secs(20)),
+            Duration::from_secs(20)
+        );
+        assert_eq!(
+            delays.write_in_progress_for(start + Duration::from_secs(20)),
+            Duration::from_secs(20)
+        );
         delays.end(start + Duration::from_secs(20));
         assert_eq!(delays.slow(start + Duration::from_secs(20)), Duration::ZERO);
-        assert_eq!(delays.write_in_progress_for(start + Duration::from_secs(20)), Duration::ZERO);
+        assert_eq!(
+            delays.write_in_progress_for(start + Duration::from_secs(20)),
+            Duration::ZERO
+        );
     }
 
     #[test]
@@ -168,7 +195,11 @@ mod tests {
         let delays = Delays::new(start);
         // One operation per second, each taking 200 ms except during the fourth minute.
         for second in 0..1200 {
-            let took = if (180..240).contains(&second) { ms(5) } else { ms(200) };
+            let took = if (180..240).contains(&second) {
+                ms(5)
+            } else {
+                ms(200)
+            };
             delays.note(at(second), at(second) + took);
             let expected = match second {
                 // Zero until ten minutes have passed. The fast minute then counts until it leaves the window.
@@ -178,7 +209,11 @@ mod tests {
             };
             assert_eq!(delays.lasting(at(second)), expected, "after {second} s");
         }
-        assert_eq!(delays.lasting(at(1300)), ms(0), "nothing has been asked of it since");
+        assert_eq!(
+            delays.lasting(at(1300)),
+            ms(0),
+            "nothing has been asked of it since"
+        );
     }
 
     #[test]

@@ -49,7 +49,9 @@ impl Direct {
             self.buffer = vec![0; BUFFER + PAGE];
         }
         let aligned = self.buffer.as_ptr().align_offset(PAGE);
-        let Some((_, Some(way))) = &self.open else { return Ok((length, 0)) };
+        let Some((_, Some(way))) = &self.open else {
+            return Ok((length, 0));
+        };
         let mut rest = PartsCursor { parts, at: 0 };
         rest.skip(head);
         let mut done = 0;
@@ -62,7 +64,9 @@ impl Direct {
                 // `EIO` comes from the disk and is final. Other errors may be specific to direct I/O
                 // (lengths, memory, extent splits), so fall back to a buffered write of the whole range,
                 // overwriting what was already written.
-                Err(error) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => {
+                Err(error)
+                    if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) =>
+                {
                     return Err(error);
                 }
                 Err(error) => {
@@ -89,7 +93,10 @@ impl Direct {
     fn direct_handle(&mut self, number: u64, file: &File) -> Option<&File> {
         if self.open.as_ref().is_none_or(|(known, _)| *known != number) {
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-            let way = OpenOptions::new().write(true).custom_flags(OFlags::DIRECT.bits() as i32).open(path);
+            let way = OpenOptions::new()
+                .write(true)
+                .custom_flags(OFlags::DIRECT.bits() as i32)
+                .open(path);
             if let Err(error) = &way {
                 tracing::debug!(
                     name: "no_writes_past_the_page_cache_here",
@@ -152,18 +159,33 @@ mod tests {
         let parts: Vec<Bytes> = bytes.chunks(70_001).map(Bytes::copy_from_slice).collect();
         let mut direct = Direct::default();
         let (head, tail) = direct.write((1, &file), &parts, 5000).unwrap();
-        assert_eq!(head, 8192 - 5000, "the temporary files need a file system that has O_DIRECT");
+        assert_eq!(
+            head,
+            8192 - 5000,
+            "the temporary files need a file system that has O_DIRECT"
+        );
         assert_eq!(tail, (5000 + bytes.len()) % PAGE);
         let mut there = vec![0; bytes.len()];
         file.read_exact_at(&mut there, 5000).unwrap();
-        assert_eq!(there[head..bytes.len() - tail], bytes[head..bytes.len() - tail]);
-        assert!(there[..head].iter().all(|b| *b == 7), "the rest of the page is another one's");
+        assert_eq!(
+            there[head..bytes.len() - tail],
+            bytes[head..bytes.len() - tail]
+        );
+        assert!(
+            there[..head].iter().all(|b| *b == 7),
+            "the rest of the page is another one's"
+        );
         assert!(there[bytes.len() - tail..].iter().all(|b| *b == 0));
         // A direct write invalidates the pages that the previous read cached.
         let other = content(bytes.len()).iter().map(|b| !b).collect::<Vec<_>>();
-        direct.write((1, &file), &[other.clone().into()], 5000).unwrap();
+        direct
+            .write((1, &file), &[other.clone().into()], 5000)
+            .unwrap();
         file.read_exact_at(&mut there, 5000).unwrap();
-        assert_eq!(there[head..bytes.len() - tail], other[head..bytes.len() - tail]);
+        assert_eq!(
+            there[head..bytes.len() - tail],
+            other[head..bytes.len() - tail]
+        );
     }
 
     #[test]

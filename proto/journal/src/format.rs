@@ -98,7 +98,8 @@ impl RecordHeader {
     /// Decodes the fixed part of the header. The checksum also covers `meta`, so [`check_meta`] verifies it
     /// separately.
     pub(crate) fn decode(bytes: &[u8; RECORD_FIXED], segment: u64) -> Option<Self> {
-        let u32_at = |i: usize| u32::from_le_bytes([bytes[i], bytes[i + 1], bytes[i + 2], bytes[i + 3]]);
+        let u32_at =
+            |i: usize| u32::from_le_bytes([bytes[i], bytes[i + 1], bytes[i + 2], bytes[i + 3]]);
         let u64_at = |i: usize| u64::from(u32_at(i)) | u64::from(u32_at(i + 4)) << 32;
         if bytes[..4] != RECORD_MAGIC || bytes[4] != VERSION || u32_at(12) != segment as u32 {
             return None;
@@ -108,14 +109,25 @@ impl RecordHeader {
         if meta_length > MAX_META || payload_length > MAX_PAYLOAD {
             return None;
         }
-        let position = Position { segment, offset: u64_at(16) };
-        Some(Self { kind: bytes[5], meta_length, payload_length, position, durable_before: u64_at(24) })
+        let position = Position {
+            segment,
+            offset: u64_at(16),
+        };
+        Some(Self {
+            kind: bytes[5],
+            meta_length,
+            payload_length,
+            position,
+            durable_before: u64_at(24),
+        })
     }
 }
 
 /// Verifies the checksum over the fixed header and `meta`. `tail` is `meta` followed by the checksum.
 pub(crate) fn check_meta(fixed: &[u8; RECORD_FIXED], tail: &[u8], salt: Salt) -> bool {
-    let Some((meta, crc)) = tail.split_last_chunk::<4>() else { return false };
+    let Some((meta, crc)) = tail.split_last_chunk::<4>() else {
+        return false;
+    };
     crc32c::crc32c_append(salt.checksum(fixed), meta) == u32::from_le_bytes(*crc)
 }
 
@@ -127,7 +139,8 @@ pub(crate) fn segment_name(number: u64) -> String {
 /// Parses the segment number from a file name. Returns `None` for other files.
 pub(crate) fn parse_segment_name(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".seg")?;
-    (digits.len() == 10 && digits.bytes().all(|b| b.is_ascii_digit())).then(|| digits.parse().ok())?
+    (digits.len() == 10 && digits.bytes().all(|b| b.is_ascii_digit()))
+        .then(|| digits.parse().ok())?
 }
 
 /// Encodes a segment header: magic, version, journal identity, segment number and nonce.
@@ -164,13 +177,19 @@ pub(crate) fn check_segment_header(
         return Ok(None);
     }
     if body[8] != VERSION {
-        return Err(OpenError::Version { found: body[8], known: VERSION });
+        return Err(OpenError::Version {
+            found: body[8],
+            known: VERSION,
+        });
     }
     if body[16..32] != *identity {
         return Err(OpenError::WrongIdentity { segment: number });
     }
     if body[32..40] != number.to_le_bytes() {
-        let position = Position { segment: number, offset: 0 };
+        let position = Position {
+            segment: number,
+            offset: 0,
+        };
         return Err(OpenError::Corrupt {
             position,
             why: "the segment number in the header does not match the file name".into(),
@@ -196,15 +215,28 @@ mod tests {
         let header = encode_segment_header(&[5; 16], 7, &nonce);
         assert_eq!(hex(&header), SEGMENT_VECTOR);
         let salt = Salt::of(&nonce);
-        assert!(matches!(check_segment_header(&header, &[5; 16], 7), Ok(Some(found)) if found == salt));
-        let position = Position { segment: 7, offset: 64 };
-        let record =
-            RecordHeader { kind: 1, meta_length: 2, payload_length: 3, position, durable_before: 64 };
+        assert!(
+            matches!(check_segment_header(&header, &[5; 16], 7), Ok(Some(found)) if found == salt)
+        );
+        let position = Position {
+            segment: 7,
+            offset: 64,
+        };
+        let record = RecordHeader {
+            kind: 1,
+            meta_length: 2,
+            payload_length: 3,
+            position,
+            durable_before: 64,
+        };
         let bytes = record.encode(b"me", salt);
         assert_eq!(hex(&bytes), RECORD_VECTOR);
         let fixed = bytes.first_chunk::<RECORD_FIXED>().unwrap();
         assert!(check_meta(fixed, &bytes[RECORD_FIXED..], salt));
-        assert!(!check_meta(fixed, &bytes[RECORD_FIXED..], Salt::of(&[0; 16])), "of another segment");
+        assert!(
+            !check_meta(fixed, &bytes[RECORD_FIXED..], Salt::of(&[0; 16])),
+            "of another segment"
+        );
     }
 
     const SEGMENT_VECTOR: &str = "574d414c4c5345470200000000000000050505050505050505050505050505050700000000000000000102030405060708090a0b0c0d0e0f00000000e09c00bc";

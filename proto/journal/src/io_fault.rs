@@ -58,8 +58,17 @@ mod tests {
         for errno in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN] {
             assert_eq!(of(errno), IoFault::Process);
         }
-        assert_eq!((of(Errno::NOSPC), of(Errno::DQUOT)), (IoFault::Full, IoFault::Full));
-        assert_eq!((of(Errno::ROFS), of(Errno::ACCESS)), (IoFault::Disk, IoFault::Disk));
-        assert_eq!(IoFault::of(&io::Error::other("the power is off")), IoFault::Disk);
+        assert_eq!(
+            (of(Errno::NOSPC), of(Errno::DQUOT)),
+            (IoFault::Full, IoFault::Full)
+        );
+        assert_eq!(
+            (of(Errno::ROFS), of(Errno::ACCESS)),
+            (IoFault::Disk, IoFault::Disk)
+        );
+        assert_eq!(
+            IoFault::of(&io::Error::other("the power is off")),
+            IoFault::Disk
+        );
     }
 }

@@ -35,7 +35,14 @@ impl Journal {
         options: Options,
         mut replay: impl FnMut(Found<'_>) -> Result<(), String>,
     ) -> Result<Self, OpenError> {
-        Self::open_with(disk, options, Visitor { replay: &mut replay, damaged: None })
+        Self::open_with(
+            disk,
+            options,
+            Visitor {
+                replay: &mut replay,
+                damaged: None,
+            },
+        )
     }
 
     /// Opens the journal for an owner that can tolerate losing individual records. Damaged records are
@@ -47,10 +54,21 @@ impl Journal {
         mut replay: impl FnMut(Found<'_>) -> Result<(), String>,
         mut damaged: impl FnMut(Damage<'_>),
     ) -> Result<Self, OpenError> {
-        Self::open_with(disk, options, Visitor { replay: &mut replay, damaged: Some(&mut damaged) })
+        Self::open_with(
+            disk,
+            options,
+            Visitor {
+                replay: &mut replay,
+                damaged: Some(&mut damaged),
+            },
+        )
     }
 
-    fn open_with(disk: Arc<dyn Disk>, options: Options, mut visitor: Visitor<'_>) -> Result<Self, OpenError> {
+    fn open_with(
+        disk: Arc<dyn Disk>,
+        options: Options,
+        mut visitor: Visitor<'_>,
+    ) -> Result<Self, OpenError> {
         let segments = Arc::new(Segments::new(disk, options.identity, options.nonce));
         let tail = recover(&segments, &options, &mut visitor)?;
         let queue = Arc::new(Queue::new(options.queue_bytes));
@@ -60,10 +78,28 @@ impl Journal {
             max_bytes: options.max_bytes,
             reserve_bytes: options.reserve_bytes,
         };
-        let (writes, reads) = (Arc::new(Delays::new(Instant::now())), Delays::new(Instant::now()));
-        let writer = Writer::new(segments.clone(), queue.clone(), writes.clone(), limits, tail);
-        let thread = std::thread::Builder::new().name(options.name).spawn(move || writer.run())?;
-        Ok(Self { segments, queue, writes, reads, largest, thread: Some(thread) })
+        let (writes, reads) = (
+            Arc::new(Delays::new(Instant::now())),
+            Delays::new(Instant::now()),
+        );
+        let writer = Writer::new(
+            segments.clone(),
+            queue.clone(),
+            writes.clone(),
+            limits,
+            tail,
+        );
+        let thread = std::thread::Builder::new()
+            .name(options.name)
+            .spawn(move || writer.run())?;
+        Ok(Self {
+            segments,
+            queue,
+            writes,
+            reads,
+            largest,
+            thread: Some(thread),
+        })
     }
 
     /// Queues records to be written in the given order. Calls `done` from the writer thread once they are
@@ -96,7 +132,11 @@ impl Journal {
         if let Some(record) = records.iter().find(too_large) {
             return done(Err(AppendError::TooLarge(record.size())));
         }
-        if let Err((append, error)) = self.queue.push(Append { records, done, maintenance }) {
+        if let Err((append, error)) = self.queue.push(Append {
+            records,
+            done,
+            maintenance,
+        }) {
             (append.done)(Err(error));
         }
     }
@@ -117,7 +157,10 @@ impl Journal {
     pub fn read(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         match self.segments.get(segment) {
             Some(file) => self.reads.read(|| file.read_at(buffer, offset)),
-            None => Err(io::Error::new(io::ErrorKind::NotFound, format!("segment {segment} not found"))),
+            None => Err(io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("segment {segment} not found"),
+            )),
         }
     }
 
@@ -125,14 +168,19 @@ impl Journal {
     pub fn read_vec(&self, segment: u64, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         match self.segments.get(segment) {
             Some(file) => self.reads.read(|| file.read_vec(offset, length)),
-            None => Err(io::Error::new(io::ErrorKind::NotFound, format!("segment {segment} not found"))),
+            None => Err(io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("segment {segment} not found"),
+            )),
         }
     }
 
     /// Fills the buffer if the range is in the page cache, and returns whether it did. See
     /// [`crate::DiskFile::read_cached`].
     pub fn read_cached(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> bool {
-        self.segments.get(segment).is_some_and(|file| file.read_cached(buffer, offset))
+        self.segments
+            .get(segment)
+            .is_some_and(|file| file.read_cached(buffer, offset))
     }
 
     /// Evicts a range from the page cache, so that the next read goes to the disk.
@@ -160,16 +208,28 @@ impl Journal {
         mut visit: impl FnMut(Found<'_>) -> Result<(), String>,
         mut damaged: impl FnMut(Damage<'_>),
     ) -> Result<(), OpenError> {
-        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("segment {segment} not found"));
+        let missing = || {
+            io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("segment {segment} not found"),
+            )
+        };
         let opened = self.segments.segment(segment).ok_or_else(missing)?;
         let Some(salt) = opened.salt else {
             let to = opened.file.size()?.saturating_sub(SEGMENT_FOOTER);
-            damaged(Damage::Gap { segment, from: SEGMENT_HEADER, to });
+            damaged(Damage::Gap {
+                segment,
+                from: SEGMENT_HEADER,
+                to,
+            });
             return Ok(());
         };
         let mut scanner = Scanner::new(&opened, salt, segment, SEGMENT_HEADER, false)?;
         loop {
-            let position = Position { segment, offset: scanner.offset };
+            let position = Position {
+                segment,
+                offset: scanner.offset,
+            };
             match scanner.peek()? {
                 Step::Record(header) => {
                     if header.kind != KIND_MARK {

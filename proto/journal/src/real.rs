@@ -39,18 +39,31 @@ impl RealDisk {
             }
         }
         let handle = File::open(&folder)?;
-        Ok(Self { folder, handle, keep_free: 0, direct: Arc::default(), opened: AtomicU64::new(0) })
+        Ok(Self {
+            folder,
+            handle,
+            keep_free: 0,
+            direct: Arc::default(),
+            opened: AtomicU64::new(0),
+        })
     }
 
     /// Keeps `bytes` of the file system free for other users. Creating a file that would leave less fails
     /// with `ENOSPC`.
     pub fn keeping_free(self, bytes: u64) -> Self {
-        Self { keep_free: bytes, ..self }
+        Self {
+            keep_free: bytes,
+            ..self
+        }
     }
 
     fn file(&self, file: File) -> Arc<dyn DiskFile> {
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
-        Arc::new(RealFile { file, number, direct: self.direct.clone() })
+        Arc::new(RealFile {
+            file,
+            number,
+            direct: self.direct.clone(),
+        })
     }
 
     /// Returns the path of the directory.
@@ -62,11 +75,19 @@ impl RealDisk {
 impl Disk for RealDisk {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.folder.join(name);
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .open(&path)?;
         let checked = allocate(&file, size).and_then(|()| {
             let stat = rustix::fs::statvfs(&self.folder)?;
             let left = stat.f_bavail * stat.f_frsize;
-            if left < self.keep_free { Err(Errno::NOSPC.into()) } else { Ok(()) }
+            if left < self.keep_free {
+                Err(Errno::NOSPC.into())
+            } else {
+                Ok(())
+            }
         });
         if let Err(error) = checked {
             // Delete the file, so that it does not keep the space already allocated to it.
@@ -77,7 +98,10 @@ impl Disk for RealDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new().read(true).write(true).open(self.folder.join(name))?;
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .open(self.folder.join(name))?;
         Ok(self.file(file))
     }
 
@@ -97,7 +121,10 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.direct.lock().unwrap_or_else(PoisonError::into_inner).close_file();
+        self.direct
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .close_file();
         std::fs::remove_file(self.folder.join(name))
     }
 
@@ -134,7 +161,9 @@ impl DiskFile for RealFile {
         while !slices.is_empty() {
             let count = slices.len().min(MAX_PARTS);
             match rustix::io::pwritev(&self.file, &slices[..count], offset) {
-                Ok(0) if slices[..count].iter().all(|s| s.is_empty()) => slices = &mut slices[count..],
+                Ok(0) if slices[..count].iter().all(|s| s.is_empty()) => {
+                    slices = &mut slices[count..]
+                }
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => {
                     offset += n as u64;
@@ -153,7 +182,10 @@ impl DiskFile for RealFile {
         let (head, tail) = direct.write((self.number, &self.file), parts, offset)?;
         let length: usize = parts.iter().map(Bytes::len).sum();
         self.write_at(&cut(parts, 0, head), offset)?;
-        self.write_at(&cut(parts, length - tail, tail), offset + (length - tail) as u64)
+        self.write_at(
+            &cut(parts, length - tail, tail),
+            offset + (length - tail) as u64,
+        )
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
@@ -183,7 +215,12 @@ impl DiskFile for RealFile {
     fn forget_cached(&self, offset: u64, length: u64) {
         // This is only a hint. Pages that the kernel keeps anyway are still read from the cache.
         if let Some(length) = std::num::NonZeroU64::new(length) {
-            let _ = rustix::fs::fadvise(&self.file, offset, Some(length), rustix::fs::Advice::DontNeed);
+            let _ = rustix::fs::fadvise(
+                &self.file,
+                offset,
+                Some(length),
+                rustix::fs::Advice::DontNeed,
+            );
         }
     }
 
@@ -224,12 +261,15 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(folder.path()).unwrap();
         let file = disk.create("segment", 1 << 20).unwrap();
-        file.write_past_cache(&[Bytes::from(vec![1; 64 << 10])], 0).unwrap();
+        file.write_past_cache(&[Bytes::from(vec![1; 64 << 10])], 0)
+            .unwrap();
         drop(file);
         disk.remove("segment").unwrap();
         let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
         let links = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
-        let held: Vec<PathBuf> = links.filter(|link| link.parent() == Some(folder.path())).collect();
+        let held: Vec<PathBuf> = links
+            .filter(|link| link.parent() == Some(folder.path()))
+            .collect();
         assert_eq!((held, disk.list().unwrap()), (vec![], vec![]));
     }
 }

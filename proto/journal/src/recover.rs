@@ -83,13 +83,23 @@ pub(crate) fn recover(
         let size = file.size()?;
         let segment = Segment { file, salt, size };
         segments.add(number, segment.clone());
-        let from = options.replay_from.unwrap_or(Position { segment: 0, offset: 0 });
+        let from = options.replay_from.unwrap_or(Position {
+            segment: 0,
+            offset: 0,
+        });
         let Some(salt) = salt else {
             // Without the salt, the segment's records cannot be verified and none can be added. Report the
             // loss only if the segment is to be replayed; the owner already knows the earlier ones.
-            let size = report_lost_segment(&segment, number, last || from.segment <= number, visitor)?;
+            let size =
+                report_lost_segment(&segment, number, last || from.segment <= number, visitor)?;
             let salt = Salt::of(&[0; 16]);
-            tail = last.then(|| Tail { segment: number, file: segment.file, salt, offset: size, size });
+            tail = last.then(|| Tail {
+                segment: number,
+                file: segment.file,
+                salt,
+                offset: size,
+                size,
+            });
             continue;
         };
         let start = match from.segment.cmp(&number) {
@@ -121,10 +131,14 @@ fn read_header(
 ) -> Result<(Option<Salt>, bool), OpenError> {
     let size = file.size()?;
     let mut found = [None, None];
-    for (found, at) in found.iter_mut().zip([0, size.saturating_sub(SEGMENT_FOOTER)]) {
+    for (found, at) in found
+        .iter_mut()
+        .zip([0, size.saturating_sub(SEGMENT_FOOTER)])
+    {
         let mut header = [0u8; SEGMENT_HEADER as usize];
         match file.read_at(&mut header, at) {
-            Err(error) if is_unreadable(&error) || error.kind() == io::ErrorKind::UnexpectedEof => {}
+            Err(error) if is_unreadable(&error) || error.kind() == io::ErrorKind::UnexpectedEof => {
+            }
             read => {
                 read?;
                 *found = check_segment_header(&header, &options.identity, number)?;
@@ -145,7 +159,10 @@ fn read_header(
             "a segment header is damaged"
         );
     }
-    Ok((first.or(second), appendable && first.is_some() && first == second))
+    Ok((
+        first.or(second),
+        appendable && first.is_some() && first == second,
+    ))
 }
 
 /// Handles a segment that has lost both headers. The whole segment is a gap, which is reported if
@@ -157,7 +174,10 @@ fn report_lost_segment(
     visitor: &mut Visitor<'_>,
 ) -> Result<u64, OpenError> {
     let Some(damaged) = &mut visitor.damaged else {
-        let position = Position { segment: number, offset: 0 };
+        let position = Position {
+            segment: number,
+            offset: 0,
+        };
         return Err(OpenError::Corrupt {
             position,
             why: "both copies of the segment header are damaged".into(),
@@ -165,7 +185,11 @@ fn report_lost_segment(
     };
     let to = segment.file.size()?.saturating_sub(SEGMENT_FOOTER);
     if is_replayed {
-        damaged(Damage::Gap { segment: number, from: SEGMENT_HEADER, to });
+        damaged(Damage::Gap {
+            segment: number,
+            from: SEGMENT_HEADER,
+            to,
+        });
     }
     Ok(to)
 }
@@ -196,19 +220,35 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         }
         numbers.retain(|&n| !retired.contains(n));
     }
-    let first = retired.as_ref().map(|r| r.first).or(numbers.first().copied()).unwrap_or(0);
+    let first = retired
+        .as_ref()
+        .map(|r| r.first)
+        .or(numbers.first().copied())
+        .unwrap_or(0);
     let gone = |n: u64| retired.as_ref().is_some_and(|r| r.contains(n));
     let mut expected = (first..).filter(|&n| !gone(n));
     if let Some(retired) = retired.as_ref().filter(|_| numbers.is_empty()) {
         // The newest segment is never retired, so a retired list without any segment means that segments were
         // lost.
-        let position = Position { segment: retired.first, offset: 0 };
-        return Err(OpenError::Corrupt { position, why: "all segments are missing".into() });
+        let position = Position {
+            segment: retired.first,
+            offset: 0,
+        };
+        return Err(OpenError::Corrupt {
+            position,
+            why: "all segments are missing".into(),
+        });
     }
     for &number in &numbers {
         if let Some(missing) = expected.next().filter(|&n| n != number) {
-            let position = Position { segment: missing, offset: 0 };
-            return Err(OpenError::Corrupt { position, why: "the segment is missing".into() });
+            let position = Position {
+                segment: missing,
+                offset: 0,
+            };
+            return Err(OpenError::Corrupt {
+                position,
+                why: "the segment is missing".into(),
+            });
         }
     }
     segments.set_retired(retired);
@@ -227,9 +267,20 @@ fn replay_segment(
 ) -> Result<Option<Tail>, OpenError> {
     // Verify payloads only in the last segment. Readers verify those in sealed segments.
     let mut scanner = Scanner::new(opened, salt, segment, start, last)?;
-    let tail = |offset, size| Some(Tail { segment, file: opened.file.clone(), salt, offset, size });
+    let tail = |offset, size| {
+        Some(Tail {
+            segment,
+            file: opened.file.clone(),
+            salt,
+            offset,
+            size,
+        })
+    };
     loop {
-        let position = Position { segment, offset: scanner.offset };
+        let position = Position {
+            segment,
+            offset: scanner.offset,
+        };
         match scanner.peek()? {
             Step::Record(header) => {
                 if header.kind != KIND_MARK {
@@ -288,7 +339,9 @@ fn rotten(position: Position, witness: u64) -> OpenError {
     let why = if witness == position.offset {
         "a record in a sealed segment failed verification".into()
     } else {
-        format!("the record is invalid, but a later record at byte {witness} shows that it had been synced")
+        format!(
+            "the record is invalid, but a later record at byte {witness} shows that it had been synced"
+        )
     };
     OpenError::Corrupt { position, why }
 }
@@ -302,7 +355,10 @@ pub(crate) fn skip_damage(
 ) -> Result<(), OpenError> {
     let from = scanner.offset;
     if let Some(header) = scanner.record_at(from)? {
-        let position = Position { segment, offset: from };
+        let position = Position {
+            segment,
+            offset: from,
+        };
         damaged(Damage::Payload(scanner.found(position, &header)));
         scanner.offset = from + header.size();
         return Ok(());
@@ -330,11 +386,18 @@ fn classify_tail(scanner: &mut Scanner) -> Result<Ending, OpenError> {
             // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it
             // contains the footer, and its segment is about to be sealed anyway.
             let whole = at / IO_BLOCK * IO_BLOCK + IO_BLOCK;
-            dirty_end = if whole <= scanner.size() { whole } else { dirty_end };
+            dirty_end = if whole <= scanner.size() {
+                whole
+            } else {
+                dirty_end
+            };
         } else if word.is_some_and(|w| w.iter().any(|&b| b != 0)) {
             dirty_end = at + ALIGN;
             // Check only the header, because the payload may be torn too.
-            if scanner.record_at(at)?.is_some_and(|header| header.durable_before > tail) {
+            if scanner
+                .record_at(at)?
+                .is_some_and(|header| header.durable_before > tail)
+            {
                 return Ok(Ending::Rotten(at));
             }
         } else {

@@ -35,7 +35,11 @@ impl Retired {
     }
 
     /// Returns the list that results from retiring `gone` while `kept` remains.
-    pub(crate) fn after(before: Option<&Self>, gone: &[u64], kept: impl Iterator<Item = u64>) -> Self {
+    pub(crate) fn after(
+        before: Option<&Self>,
+        gone: &[u64],
+        kept: impl Iterator<Item = u64>,
+    ) -> Self {
         let first = kept.min().unwrap_or(0);
         let old = before.into_iter().flat_map(|r| r.numbers.iter());
         let numbers = old.chain(gone).copied().filter(|&n| n > first).collect();
@@ -46,7 +50,9 @@ impl Retired {
     pub(crate) fn between(numbers: &[u64]) -> Self {
         let first = numbers.first().copied().unwrap_or(0);
         let last = numbers.last().copied().unwrap_or(0);
-        let numbers = (first..last).filter(|n| numbers.binary_search(n).is_err()).collect();
+        let numbers = (first..last)
+            .filter(|n| numbers.binary_search(n).is_err())
+            .collect();
         Self { first, numbers }
     }
 
@@ -57,14 +63,18 @@ impl Retired {
         out.resize(16, 0);
         out.extend_from_slice(&self.first.to_le_bytes());
         out.extend_from_slice(&(self.numbers.len() as u64).to_le_bytes());
-        self.numbers.iter().for_each(|n| out.extend_from_slice(&n.to_le_bytes()));
+        self.numbers
+            .iter()
+            .for_each(|n| out.extend_from_slice(&n.to_le_bytes()));
         let crc = crc32c::crc32c(&out);
         out.extend_from_slice(&crc.to_le_bytes());
         out
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        let (body, crc) = bytes.split_last_chunk::<4>().ok_or("the file is too short")?;
+        let (body, crc) = bytes
+            .split_last_chunk::<4>()
+            .ok_or("the file is too short")?;
         if crc32c::crc32c(body).to_le_bytes() != *crc {
             return Err("checksum mismatch");
         }
@@ -72,7 +82,9 @@ impl Retired {
         if body[..8] != MAGIC || body[8] != VERSION {
             return Err("wrong magic number or unsupported version");
         }
-        let mut words = words.chunks_exact(8).map(|w| w.iter().rev().fold(0, |n, &b| n << 8 | u64::from(b)));
+        let mut words = words
+            .chunks_exact(8)
+            .map(|w| w.iter().rev().fold(0, |n, &b| n << 8 | u64::from(b)));
         let (Some(first), Some(count)) = (words.next(), words.next()) else {
             return Err("the file is too short");
         };
@@ -91,11 +103,15 @@ impl Retired {
         };
         let bytes = match file.read_vec(0, file.size()? as usize) {
             Err(error) if is_unreadable(&error) => {
-                return Err(OpenError::Retired(format!("the disk cannot read the file: {error}")));
+                return Err(OpenError::Retired(format!(
+                    "the disk cannot read the file: {error}"
+                )));
             }
             read => read?,
         };
-        Self::decode(&bytes).map(Some).map_err(|why| OpenError::Retired(why.into()))
+        Self::decode(&bytes)
+            .map(Some)
+            .map_err(|why| OpenError::Retired(why.into()))
     }
 
     pub(crate) fn save(&self, disk: &dyn Disk) -> io::Result<()> {
@@ -121,7 +137,13 @@ mod tests {
         let list = Retired::after(None, &[3, 5], [2, 4, 6].into_iter());
         assert!(list.contains(1) && !list.contains(2) && list.contains(3) && !list.contains(6));
         let later = Retired::after(Some(&list), &[2], [4, 6].into_iter());
-        assert_eq!((later.first, later.numbers.iter().copied().collect::<Vec<_>>()), (4, vec![5]));
+        assert_eq!(
+            (
+                later.first,
+                later.numbers.iter().copied().collect::<Vec<_>>()
+            ),
+            (4, vec![5])
+        );
         let bytes = list.encode();
         assert_eq!(Retired::decode(&bytes), Ok(list));
         for i in 0..bytes.len() {

@@ -119,7 +119,11 @@ impl Scanner {
         if self.verify_payload && !self.payload_is_valid(&header)? {
             return Ok(Step::Nothing);
         }
-        Ok(if header.kind == KIND_SEAL { Step::Seal } else { Step::Record(header) })
+        Ok(if header.kind == KIND_SEAL {
+            Step::Seal
+        } else {
+            Step::Record(header)
+        })
     }
 
     /// Builds the owner's view of the record just read, borrowing its `meta` from the scanner.
@@ -138,18 +142,29 @@ impl Scanner {
     pub(crate) fn record_at(&mut self, at: u64) -> io::Result<Option<RecordHeader>> {
         // Read only the magic first, so that readable non-record bytes next to a hole are not counted as
         // unreadable.
-        if self.bytes(at, RECORD_MAGIC.len())?.is_none_or(|magic| magic != RECORD_MAGIC) {
+        if self
+            .bytes(at, RECORD_MAGIC.len())?
+            .is_none_or(|magic| magic != RECORD_MAGIC)
+        {
             return Ok(None);
         }
-        let Some(fixed) = self.bytes(at, RECORD_FIXED)? else { return Ok(None) };
-        let Some(fixed) = fixed.first_chunk::<RECORD_FIXED>().copied() else { return Ok(None) };
-        let Some(header) = RecordHeader::decode(&fixed, self.segment) else { return Ok(None) };
+        let Some(fixed) = self.bytes(at, RECORD_FIXED)? else {
+            return Ok(None);
+        };
+        let Some(fixed) = fixed.first_chunk::<RECORD_FIXED>().copied() else {
+            return Ok(None);
+        };
+        let Some(header) = RecordHeader::decode(&fixed, self.segment) else {
+            return Ok(None);
+        };
         let salt = self.salt;
         if header.position.offset != at || at + header.size() > self.size {
             return Ok(None);
         }
         let tail = self.bytes(at + RECORD_FIXED as u64, header.meta_length + 4)?;
-        let Some(tail) = tail.filter(|t| check_meta(&fixed, t, salt)) else { return Ok(None) };
+        let Some(tail) = tail.filter(|t| check_meta(&fixed, t, salt)) else {
+            return Ok(None);
+        };
         self.meta = tail[..header.meta_length].to_vec();
         Ok(Some(header))
     }
@@ -160,12 +175,16 @@ impl Scanner {
         let (mut at, mut crc) = (start, 0);
         while left > 0 {
             let n = left.min(READ_AHEAD);
-            let Some(bytes) = self.bytes(at, n)? else { return Ok(false) };
+            let Some(bytes) = self.bytes(at, n)? else {
+                return Ok(false);
+            };
             crc = crc32c::crc32c_append(crc, bytes);
             at += n as u64;
             left -= n;
         }
-        Ok(self.bytes(at, 4)?.is_some_and(|stored| stored == crc.to_le_bytes()))
+        Ok(self
+            .bytes(at, 4)?
+            .is_some_and(|stored| stored == crc.to_le_bytes()))
     }
 
     /// Returns `n` bytes at offset `at`, from the read-ahead window if possible. Returns `None` if the range
@@ -174,7 +193,8 @@ impl Scanner {
         if at + n as u64 > self.size {
             return Ok(None);
         }
-        let inside = at >= self.window_start && at + n as u64 <= self.window_start + self.window.len() as u64;
+        let inside = at >= self.window_start
+            && at + n as u64 <= self.window_start + self.window.len() as u64;
         if !inside {
             let want = (n.max(READ_AHEAD) as u64).min(self.size - at) as usize;
             self.window.resize(want, 0);
@@ -199,9 +219,19 @@ impl Scanner {
         if !self.unreadable.is_empty() {
             return ALIGN;
         }
-        let read = usize::try_from(at - self.window_start).ok().and_then(|start| self.window.get(start..));
-        let words = read.unwrap_or_default().as_chunks::<{ ALIGN as usize }>().0.iter();
-        (words.take_while(|word| **word == [0; ALIGN as usize]).count() as u64 * ALIGN).max(ALIGN)
+        let read = usize::try_from(at - self.window_start)
+            .ok()
+            .and_then(|start| self.window.get(start..));
+        let words = read
+            .unwrap_or_default()
+            .as_chunks::<{ ALIGN as usize }>()
+            .0
+            .iter();
+        (words
+            .take_while(|word| **word == [0; ALIGN as usize])
+            .count() as u64
+            * ALIGN)
+            .max(ALIGN)
     }
 
     /// Returns whether the range overlaps a block that is known to be unreadable.
@@ -211,7 +241,10 @@ impl Scanner {
     }
 
     fn read_in_blocks(&mut self, why: &io::Error) -> io::Result<()> {
-        let (start, end) = (self.window_start, self.window_start + self.window.len() as u64);
+        let (start, end) = (
+            self.window_start,
+            self.window_start + self.window.len() as u64,
+        );
         let mut at = start;
         while at < end {
             let next = (at / IO_BLOCK * IO_BLOCK + IO_BLOCK).min(end);

@@ -39,7 +39,14 @@ pub(crate) struct Segment {
 impl Segments {
     pub(crate) fn new(disk: Arc<dyn Disk>, identity: [u8; 16], nonce: Nonces) -> Self {
         let (files, bytes, retired) = Default::default();
-        Self { disk, identity, nonce, files, bytes, retired }
+        Self {
+            disk,
+            identity,
+            nonce,
+            files,
+            bytes,
+            retired,
+        }
     }
 
     pub(crate) fn disk(&self) -> &Arc<dyn Disk> {
@@ -48,11 +55,18 @@ impl Segments {
 
     pub(crate) fn add(&self, number: u64, segment: Segment) {
         self.bytes.fetch_add(segment.size, Ordering::Relaxed);
-        self.files.write().unwrap_or_else(PoisonError::into_inner).insert(number, segment);
+        self.files
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(number, segment);
     }
 
     pub(crate) fn segment(&self, number: u64) -> Option<Segment> {
-        self.files.read().unwrap_or_else(PoisonError::into_inner).get(&number).cloned()
+        self.files
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&number)
+            .cloned()
     }
 
     pub(crate) fn get(&self, number: u64) -> Option<Arc<dyn DiskFile>> {
@@ -60,7 +74,12 @@ impl Segments {
     }
 
     pub(crate) fn numbers(&self) -> Vec<u64> {
-        self.files.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect()
+        self.files
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .keys()
+            .copied()
+            .collect()
     }
 
     /// First step of adding a segment: allocates the file under a temporary name. A full disk is detected
@@ -75,7 +94,12 @@ impl Segments {
     }
 
     /// Second step of adding a segment: writes the header at both ends and fsyncs the file.
-    pub(crate) fn prepare(&self, number: u64, size: u64, file: &Arc<dyn DiskFile>) -> io::Result<Salt> {
+    pub(crate) fn prepare(
+        &self,
+        number: u64,
+        size: u64,
+        file: &Arc<dyn DiskFile>,
+    ) -> io::Result<Salt> {
         let nonce = (self.nonce)(number);
         let header = Bytes::copy_from_slice(&encode_segment_header(&self.identity, number, &nonce));
         file.write_at(std::slice::from_ref(&header), 0)?;
@@ -87,7 +111,8 @@ impl Segments {
     /// Last step of adding a segment: renames the file and fsyncs the directory. The previous segment must
     /// already be sealed, so that after any crash only the last segment can lack a seal.
     pub(crate) fn publish(&self, number: u64, segment: Segment) -> io::Result<()> {
-        self.disk.rename(&temporary_name(number), &segment_name(number))?;
+        self.disk
+            .rename(&temporary_name(number), &segment_name(number))?;
         self.disk.sync_dir()?;
         self.add(number, segment);
         Ok(())
@@ -123,8 +148,13 @@ impl Segments {
             *retired = Some(next);
         }
         for n in gone {
-            let segment = self.files.write().unwrap_or_else(PoisonError::into_inner).remove(n);
-            self.bytes.fetch_sub(segment.map_or(0, |segment| segment.size), Ordering::Relaxed);
+            let segment = self
+                .files
+                .write()
+                .unwrap_or_else(PoisonError::into_inner)
+                .remove(n);
+            self.bytes
+                .fetch_sub(segment.map_or(0, |segment| segment.size), Ordering::Relaxed);
             self.disk.remove(&segment_name(*n))?;
         }
         self.disk.sync_dir()

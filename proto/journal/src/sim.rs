@@ -72,7 +72,10 @@ struct Rng(u64);
 
 impl Rng {
     fn roll(&mut self, sides: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         ((self.0 >> 33) as usize) % sides.max(1)
     }
 }
@@ -148,13 +151,23 @@ impl SimDisk {
     pub fn crash(&self, how: Crash, seed: u64) -> Self {
         let world = lock(&self.0);
         let mut rng = Rng(seed ^ 0x9e37_79b9_7f4a_7c15);
-        let files = world.files.iter().map(|f| after_crash(f, how, &mut rng)).collect();
+        let files = world
+            .files
+            .iter()
+            .map(|f| after_crash(f, how, &mut rng))
+            .collect();
         let mut entries = world.durable_entries.clone();
         if how != Crash::Drop && rng.roll(2) == 0 {
             entries = world.entries.clone();
         }
         let (durable_entries, unreadable) = (entries.clone(), world.unreadable.clone());
-        let world = World { files, entries, durable_entries, unreadable, ..World::default() };
+        let world = World {
+            files,
+            entries,
+            durable_entries,
+            unreadable,
+            ..World::default()
+        };
         Self(Arc::new(Mutex::new(world)))
     }
 
@@ -170,7 +183,13 @@ impl SimDisk {
         let files = world.files.iter().map(copy).collect();
         let (entries, durable_entries) = (world.entries.clone(), world.durable_entries.clone());
         let unreadable = world.unreadable.clone();
-        let world = World { files, entries, durable_entries, unreadable, ..World::default() };
+        let world = World {
+            files,
+            entries,
+            durable_entries,
+            unreadable,
+            ..World::default()
+        };
         Self(Arc::new(Mutex::new(world)))
     }
 
@@ -215,7 +234,11 @@ fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
             durable[offset..offset + data.len()].copy_from_slice(data);
         }
     }
-    FileState { volatile: durable.clone(), durable, pending: Vec::new() }
+    FileState {
+        volatile: durable.clone(),
+        durable,
+        pending: Vec::new(),
+    }
 }
 
 impl Disk for SimDisk {
@@ -226,15 +249,24 @@ impl Disk for SimDisk {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let index = world.files.len();
-        world.files.push(FileState { volatile: vec![0; size as usize], ..FileState::default() });
+        world.files.push(FileState {
+            volatile: vec![0; size as usize],
+            ..FileState::default()
+        });
         world.entries.insert(name.to_string(), index);
-        Ok(Arc::new(SimFile { world: self.0.clone(), index }))
+        Ok(Arc::new(SimFile {
+            world: self.0.clone(),
+            index,
+        }))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let world = lock(&self.0);
         let index = *world.entries.get(name).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Arc::new(SimFile { world: self.0.clone(), index }))
+        Ok(Arc::new(SimFile {
+            world: self.0.clone(),
+            index,
+        }))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -285,7 +317,11 @@ impl DiskFile for SimFile {
         let world = lock(&self.world);
         let file = &world.files[self.index];
         let start = offset as usize;
-        if world.unreadable_in(self.index, start..start + buffer.len()).next().is_some() {
+        if world
+            .unreadable_in(self.index, start..start + buffer.len())
+            .next()
+            .is_some()
+        {
             return Err(unreadable());
         }
         let bytes = file.volatile.get(start..start + buffer.len());

@@ -14,7 +14,8 @@ use crate::delays::Delays;
 use crate::disk::DiskFile;
 use crate::error::AppendError;
 use crate::format::{
-    KIND_MARK, KIND_SEAL, RecordHeader, SEAL_SIZE, SEGMENT_FOOTER, SEGMENT_HEADER, SEGMENT_OVERHEAD, Salt,
+    KIND_MARK, KIND_SEAL, RecordHeader, SEAL_SIZE, SEGMENT_FOOTER, SEGMENT_HEADER,
+    SEGMENT_OVERHEAD, Salt,
 };
 use crate::io_fault::IoFault;
 use crate::options::{BATCH_BYTES, Completion, Record};
@@ -71,7 +72,11 @@ pub(crate) struct Queue {
 
 impl Queue {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { limit: limit as u64, state: Mutex::default(), news: Condvar::new() }
+        Self {
+            limit: limit as u64,
+            state: Mutex::default(),
+            news: Condvar::new(),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {
@@ -110,10 +115,16 @@ impl Queue {
                 return None;
             }
             if !wake {
-                state = self.news.wait(state).unwrap_or_else(PoisonError::into_inner);
+                state = self
+                    .news
+                    .wait(state)
+                    .unwrap_or_else(PoisonError::into_inner);
                 continue;
             }
-            let waited = self.news.wait_timeout(state, IDLE).unwrap_or_else(PoisonError::into_inner);
+            let waited = self
+                .news
+                .wait_timeout(state, IDLE)
+                .unwrap_or_else(PoisonError::into_inner);
             state = waited.0;
             if waited.1.timed_out() && state.appends.is_empty() && !state.closed {
                 return Some(Vec::new());
@@ -247,10 +258,14 @@ impl Writer {
 
     /// Writes and syncs as many appends as fit in the segment, and acknowledges them.
     fn write_some(&mut self, appends: &mut VecDeque<Append>) -> Result<(), Stop> {
-        let Some(first) = appends.front() else { return Ok(()) };
+        let Some(first) = appends.front() else {
+            return Ok(());
+        };
         self.make_room(first.bytes(), first.maintenance)?;
         let in_reserve = self.in_reserve();
-        let Some(tail) = &mut self.tail else { return Ok(()) };
+        let Some(tail) = &mut self.tail else {
+            return Ok(());
+        };
         let start = tail.offset;
         let (mut runs, mut offset) = (Runs::at(start), start);
         let mut taken = Vec::new();
@@ -259,11 +274,21 @@ impl Writer {
             if !is_in_turn || offset + next.bytes() + SEAL_SIZE > tail.size {
                 break;
             }
-            let Some(append) = appends.pop_front() else { break };
+            let Some(append) = appends.pop_front() else {
+                break;
+            };
             let mut positions = Vec::with_capacity(append.records.len());
             for record in &append.records {
-                let position = Position { segment: tail.segment, offset };
-                encode(record, position, (self.synced, tail.salt), runs.next(record, offset));
+                let position = Position {
+                    segment: tail.segment,
+                    offset,
+                };
+                encode(
+                    record,
+                    position,
+                    (self.synced, tail.salt),
+                    runs.next(record, offset),
+                );
                 offset += record.size();
                 positions.push(position);
             }
@@ -273,13 +298,16 @@ impl Writer {
         // To avoid that cost, small batches write zeros ahead once every few hundred batches and then
         // overwrite them.
         let mut zeroed = self.zeroed.max(offset);
-        self.mean_batch = (self.mean_batch * (MEAN_SMOOTHING - 1) + offset - start) / MEAN_SMOOTHING;
+        self.mean_batch =
+            (self.mean_batch * (MEAN_SMOOTHING - 1) + offset - start) / MEAN_SMOOTHING;
         if offset > self.zeroed && offset - start < SMALL_BATCH && self.mean_batch < SMALL_MEAN {
             let ahead = ZERO_AHEAD.min(tail.size - offset);
             runs.warm(offset).push(Bytes::from(vec![0; ahead as usize]));
             zeroed = offset + ahead;
         }
-        let written = self.writes.write(|| runs.write(&*tail.file).and_then(|()| tail.file.sync_data()));
+        let written = self
+            .writes
+            .write(|| runs.write(&*tail.file).and_then(|()| tail.file.sync_data()));
         match written {
             Ok(()) => {
                 tail.offset = offset;
@@ -306,12 +334,18 @@ impl Writer {
     fn mark(&mut self) {
         self.unmarked = false;
         let Some(tail) = &mut self.tail else { return };
-        let record = Record { kind: KIND_MARK, ..Record::default() };
+        let record = Record {
+            kind: KIND_MARK,
+            ..Record::default()
+        };
         if tail.offset + record.size() + SEAL_SIZE > tail.size {
             return;
         }
         let mut parts = Vec::new();
-        let position = Position { segment: tail.segment, offset: tail.offset };
+        let position = Position {
+            segment: tail.segment,
+            offset: tail.offset,
+        };
         encode(&record, position, (self.synced, tail.salt), &mut parts);
         if tail.file.write_at(&parts, tail.offset).is_ok() {
             tail.offset += record.size();
@@ -321,7 +355,11 @@ impl Writer {
     /// Returns whether the journal has grown into the reserve. If so, only maintenance appends are accepted,
     /// because others would use up the space that compaction needs.
     fn in_reserve(&self) -> bool {
-        self.segments.bytes() > self.limits.max_bytes.saturating_sub(self.limits.reserve_bytes)
+        self.segments.bytes()
+            > self
+                .limits
+                .max_bytes
+                .saturating_sub(self.limits.reserve_bytes)
     }
 
     /// Seals the current segment and starts a new one if `bytes` more would not fit.
@@ -336,31 +374,57 @@ impl Writer {
         }
         let number = self.tail.as_ref().map_or(0, |t| t.segment + 1);
         // An append of several records may exceed the usual segment size. It then gets a larger segment.
-        let Limits { segment_bytes, max_bytes, reserve_bytes } = self.limits;
+        let Limits {
+            segment_bytes,
+            max_bytes,
+            reserve_bytes,
+        } = self.limits;
         let size = segment_bytes.max(SEGMENT_OVERHEAD + bytes);
-        let room = if maintenance { max_bytes } else { max_bytes.saturating_sub(reserve_bytes) };
+        let room = if maintenance {
+            max_bytes
+        } else {
+            max_bytes.saturating_sub(reserve_bytes)
+        };
         if self.segments.bytes() + size > room {
             return Err(Stop::Full);
         }
         // Create the new segment before sealing the old one, so that the old one stays open if the disk is
         // full.
-        let file = self.segments.create(number, size).map_err(|error| match IoFault::of(&error) {
-            IoFault::Full => Stop::Full,
-            // Nothing has been written yet, so there is no need to fence.
-            IoFault::Process => Stop::Busy(error),
-            IoFault::Medium | IoFault::Disk => Stop::Fence(error),
-        })?;
-        let salt = self.segments.prepare(number, size, &file).map_err(|error| match IoFault::of(&error) {
-            IoFault::Full => Stop::Full,
-            _ => Stop::Fence(error),
-        })?;
+        let file =
+            self.segments
+                .create(number, size)
+                .map_err(|error| match IoFault::of(&error) {
+                    IoFault::Full => Stop::Full,
+                    // Nothing has been written yet, so there is no need to fence.
+                    IoFault::Process => Stop::Busy(error),
+                    IoFault::Medium | IoFault::Disk => Stop::Fence(error),
+                })?;
+        let salt =
+            self.segments
+                .prepare(number, size, &file)
+                .map_err(|error| match IoFault::of(&error) {
+                    IoFault::Full => Stop::Full,
+                    _ => Stop::Fence(error),
+                })?;
         if let Some(old) = &self.tail {
             seal(old, self.synced).map_err(Stop::Fence)?;
         }
-        let segment = Segment { file: file.clone(), salt: Some(salt), size };
-        self.segments.publish(number, segment).map_err(Stop::Fence)?;
+        let segment = Segment {
+            file: file.clone(),
+            salt: Some(salt),
+            size,
+        };
+        self.segments
+            .publish(number, segment)
+            .map_err(Stop::Fence)?;
         let size = size - SEGMENT_FOOTER;
-        self.tail = Some(Tail { segment: number, file, salt, offset: SEGMENT_HEADER, size });
+        self.tail = Some(Tail {
+            segment: number,
+            file,
+            salt,
+            offset: SEGMENT_HEADER,
+            size,
+        });
         self.synced = SEGMENT_HEADER;
         self.zeroed = 0;
         Ok(())
@@ -399,8 +463,14 @@ fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
         return Ok(());
     }
     let mut parts = Vec::new();
-    let position = Position { segment: tail.segment, offset: tail.offset };
-    let record = Record { kind: KIND_SEAL, ..Record::default() };
+    let position = Position {
+        segment: tail.segment,
+        offset: tail.offset,
+    };
+    let record = Record {
+        kind: KIND_SEAL,
+        ..Record::default()
+    };
     encode(&record, position, (synced, tail.salt), &mut parts);
     tail.file.write_at(&parts, tail.offset)?;
     tail.file.sync_data()
@@ -418,7 +488,11 @@ struct Run {
 
 impl Runs {
     fn at(offset: u64) -> Self {
-        Self(vec![Run { cold: false, offset, parts: Vec::new() }])
+        Self(vec![Run {
+            cold: false,
+            offset,
+            parts: Vec::new(),
+        }])
     }
 
     /// Returns the buffer list of the run for a record that starts at `offset`.
@@ -432,21 +506,33 @@ impl Runs {
 
     fn run(&mut self, cold: bool, offset: u64) -> &mut Vec<Bytes> {
         if self.0.last().is_none_or(|run| run.cold != cold) {
-            self.0.push(Run { cold, offset, parts: Vec::new() });
+            self.0.push(Run {
+                cold,
+                offset,
+                parts: Vec::new(),
+            });
         }
         let last = self.0.len() - 1;
         &mut self.0[last].parts
     }
 
     fn write(&self, file: &dyn DiskFile) -> io::Result<()> {
-        self.0.iter().filter(|run| !run.parts.is_empty()).try_for_each(|run| match run.cold {
-            true => file.write_past_cache(&run.parts, run.offset),
-            false => file.write_at(&run.parts, run.offset),
-        })
+        self.0
+            .iter()
+            .filter(|run| !run.parts.is_empty())
+            .try_for_each(|run| match run.cold {
+                true => file.write_past_cache(&run.parts, run.offset),
+                false => file.write_at(&run.parts, run.offset),
+            })
     }
 }
 
-fn encode(record: &Record, position: Position, (durable_before, salt): (u64, Salt), parts: &mut Vec<Bytes>) {
+fn encode(
+    record: &Record,
+    position: Position,
+    (durable_before, salt): (u64, Salt),
+    parts: &mut Vec<Bytes>,
+) {
     let payload_length = record.payload_length();
     let header = RecordHeader {
         kind: record.kind,
@@ -457,9 +543,12 @@ fn encode(record: &Record, position: Position, (durable_before, salt): (u64, Sal
     };
     parts.push(header.encode(&record.meta, salt).into());
     parts.extend(record.payload.iter().cloned());
-    let crc = record
-        .payload_crc
-        .unwrap_or_else(|| record.payload.iter().fold(0, |crc, part| crc32c::crc32c_append(crc, part)));
+    let crc = record.payload_crc.unwrap_or_else(|| {
+        record
+            .payload
+            .iter()
+            .fold(0, |crc, part| crc32c::crc32c_append(crc, part))
+    });
     let unpadded = header.payload_start() + payload_length as u64 + 4;
     let mut end = crc.to_le_bytes().to_vec();
     end.resize(4 + (header.size() - unpadded) as usize, 0);

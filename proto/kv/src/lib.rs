@@ -85,7 +85,12 @@ pub trait Store: Send + Sync + 'static {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
     /// Returns up to `limit` pairs, in key order, whose keys start with `prefix` and are greater than
     /// `after`.
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
+    fn scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Pair>, StoreError> {
         self.scan_within(prefix, after, (limit, usize::MAX))
     }
     /// Like [`Store::scan`], with `bounds` as a maximum count and a byte budget. The scan stops after the
@@ -100,7 +105,9 @@ pub trait Store: Send + Sync + 'static {
     /// Returns all pairs as they are now. The caller excludes writers during this call, but not while it iterates. The
     /// default copies the pairs into memory.
     fn freeze_all(&self) -> Result<Pairs, StoreError> {
-        Ok(Box::new(self.scan(b"", None, usize::MAX)?.into_iter().map(Ok)))
+        Ok(Box::new(
+            self.scan(b"", None, usize::MAX)?.into_iter().map(Ok),
+        ))
     }
 
     /// Applies all changes atomically.

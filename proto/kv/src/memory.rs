@@ -21,13 +21,19 @@ impl MemoryStore {
     /// Returns a copy of the store as of its last flush: the least that survives when a process is killed.
     pub fn as_flushed(&self) -> Self {
         let flushed = self.flushed.read().unwrap().clone();
-        Self { now: Arc::new(flushed.clone().into()), flushed: flushed.into(), beside: Arc::default() }
+        Self {
+            now: Arc::new(flushed.clone().into()),
+            flushed: flushed.into(),
+            beside: Arc::default(),
+        }
     }
 }
 
 impl Freeze for MemoryStore {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
-        Ok(Box::new(self.scan(prefix, None, usize::MAX)?.into_iter().map(Ok)))
+        Ok(Box::new(
+            self.scan(prefix, None, usize::MAX)?.into_iter().map(Ok),
+        ))
     }
 }
 
@@ -44,7 +50,13 @@ impl Store for MemoryStore {
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
         let map = self.now.read().unwrap();
-        crate::page(map.range(crate::range_of(prefix, after)).take(limit).map(Ok), prefix, bytes)
+        crate::page(
+            map.range(crate::range_of(prefix, after))
+                .take(limit)
+                .map(Ok),
+            prefix,
+            bytes,
+        )
     }
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
@@ -70,7 +82,10 @@ impl Store for MemoryStore {
 
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
         self.beside.write().unwrap().clear();
-        Ok(Box::new(Self { now: self.beside.clone(), ..Self::default() }))
+        Ok(Box::new(Self {
+            now: self.beside.clone(),
+            ..Self::default()
+        }))
     }
 
     fn swap_in(&self) -> Result<(), StoreError> {

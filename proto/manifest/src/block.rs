@@ -53,8 +53,8 @@ pub fn may_be_block(length: u32) -> bool {
     const PART_LENGTH: usize = HEAD + 32 * MAX_CHUNKS_PER_COMMIT;
     const LONGEST_ROOT: usize = HEAD + ROOT_HEAD + 32 * (MAX_PARTS + MAX_CHUNKS_PER_COMMIT);
     let length = length as usize;
-    let root =
-        (HEAD + ROOT_HEAD..=LONGEST_ROOT).contains(&length) && (length - HEAD - ROOT_HEAD).is_multiple_of(32);
+    let root = (HEAD + ROOT_HEAD..=LONGEST_ROOT).contains(&length)
+        && (length - HEAD - ROOT_HEAD).is_multiple_of(32);
     length == PART_LENGTH || root
 }
 
@@ -72,12 +72,21 @@ impl Block {
         };
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&[VERSION, kind, 0, 0, 0, 0, 0, 0]);
-        if let Self::Root { size, chunk_size, parts, .. } = self {
+        if let Self::Root {
+            size,
+            chunk_size,
+            parts,
+            ..
+        } = self
+        {
             out.extend_from_slice(&size.to_le_bytes());
             out.extend_from_slice(&chunk_size.to_le_bytes());
             out.extend_from_slice(&(parts.len() as u32).to_le_bytes());
         }
-        lists.iter().flat_map(|l| l.iter()).for_each(|id| out.extend_from_slice(&id.0));
+        lists
+            .iter()
+            .flat_map(|l| l.iter())
+            .for_each(|id| out.extend_from_slice(&id.0));
         out
     }
 
@@ -88,7 +97,9 @@ impl Block {
             return None;
         }
         match head[9] {
-            PART => Some(Self::Part(ids(body)?)).filter(|_| body.len() == 32 * MAX_CHUNKS_PER_COMMIT),
+            PART => {
+                Some(Self::Part(ids(body)?)).filter(|_| body.len() == 32 * MAX_CHUNKS_PER_COMMIT)
+            }
             ROOT => {
                 let (numbers, body) = body.split_first_chunk::<ROOT_HEAD>()?;
                 let (size, numbers) = numbers.split_first_chunk::<8>()?;
@@ -99,7 +110,8 @@ impl Block {
                     return None;
                 }
                 let rest = parts_and_rest.split_off(parts);
-                let (size, chunk_size) = (u64::from_le_bytes(*size), u32::from_le_bytes(*chunk_size));
+                let (size, chunk_size) =
+                    (u64::from_le_bytes(*size), u32::from_le_bytes(*chunk_size));
                 (rest.len() <= MAX_CHUNKS_PER_COMMIT).then_some(Self::Root {
                     size,
                     chunk_size,
@@ -113,7 +125,9 @@ impl Block {
 }
 
 fn ids(bytes: &[u8]) -> Option<Vec<ChunkId>> {
-    let (ids, []) = bytes.as_chunks::<32>() else { return None };
+    let (ids, []) = bytes.as_chunks::<32>() else {
+        return None;
+    };
     Some(ids.iter().copied().map(ChunkId).collect())
 }
 
@@ -139,7 +153,9 @@ impl Manifest {
         let chunks = self.chunks();
         // The last chunk always goes into the root, just as it goes into the last commit of an upload.
         let full = chunks.len().saturating_sub(1) / MAX_CHUNKS_PER_COMMIT * MAX_CHUNKS_PER_COMMIT;
-        let parts = chunks[..full].chunks(MAX_CHUNKS_PER_COMMIT).map(|c| Block::Part(c.to_vec()).encode());
+        let parts = chunks[..full]
+            .chunks(MAX_CHUNKS_PER_COMMIT)
+            .map(|c| Block::Part(c.to_vec()).encode());
         let mut blocks: Vec<Vec<u8>> = parts.collect();
         let ids = blocks.iter().map(|b| ChunkId::of(b)).collect();
         blocks.extend(self.root_block(ids));
@@ -162,13 +178,26 @@ impl Manifest {
         root: &Block,
         mut part: impl FnMut(&ChunkId) -> Option<Block>,
     ) -> Result<Option<Self>, ManifestError> {
-        let Block::Root { size, chunk_size, parts, rest } = root else { return Ok(None) };
+        let Block::Root {
+            size,
+            chunk_size,
+            parts,
+            rest,
+        } = root
+        else {
+            return Ok(None);
+        };
         // The root is untrusted, so validate it before collecting any parts.
         check_chunk_size(*chunk_size)?;
         let expected = size.div_ceil(u64::from(*chunk_size));
         let found = (parts.len() * MAX_CHUNKS_PER_COMMIT + rest.len()) as u64;
         if expected != found {
-            return Err(ManifestError::ChunkCount { size: *size, chunk_size: *chunk_size, expected, found });
+            return Err(ManifestError::ChunkCount {
+                size: *size,
+                chunk_size: *chunk_size,
+                expected,
+                found,
+            });
         }
         let mut chunks = Vec::new();
         for id in parts {
@@ -188,7 +217,9 @@ pub fn file_of_one_chunk(chunk: ChunkId, length: u32) -> Option<FileId> {
     if length == 0 || length > DEFAULT_CHUNK_SIZE {
         return None;
     }
-    Manifest::new(u64::from(length), DEFAULT_CHUNK_SIZE, vec![chunk]).ok().map(|m| m.id())
+    Manifest::new(u64::from(length), DEFAULT_CHUNK_SIZE, vec![chunk])
+        .ok()
+        .map(|m| m.id())
 }
 
 #[cfg(test)]
@@ -200,16 +231,31 @@ mod tests {
 
     fn manifest(count: usize) -> Manifest {
         let chunks = (0..count).map(|i| ChunkId::of(&i.to_le_bytes())).collect();
-        Manifest::new(count as u64 * u64::from(MIN_CHUNK_SIZE), MIN_CHUNK_SIZE, chunks).unwrap()
+        Manifest::new(
+            count as u64 * u64::from(MIN_CHUNK_SIZE),
+            MIN_CHUNK_SIZE,
+            chunks,
+        )
+        .unwrap()
     }
 
     #[test]
     fn blocks_lead_back_to_the_manifest() {
         let m = MAX_CHUNKS_PER_COMMIT;
-        for (count, blocks) in [(0, 1), (1, 1), (m, 1), (m + 1, 2), (2 * m, 2), (2 * m + 1, 3)] {
+        for (count, blocks) in [
+            (0, 1),
+            (1, 1),
+            (m, 1),
+            (m + 1, 2),
+            (2 * m, 2),
+            (2 * m + 1, 3),
+        ] {
             let manifest = manifest(count);
-            let stored: HashMap<ChunkId, Vec<u8>> =
-                manifest.blocks().into_iter().map(|b| (ChunkId::of(&b), b)).collect();
+            let stored: HashMap<ChunkId, Vec<u8>> = manifest
+                .blocks()
+                .into_iter()
+                .map(|b| (ChunkId::of(&b), b))
+                .collect();
             assert_eq!(stored.len(), blocks, "{count} chunks");
             for block in stored.values() {
                 assert!(may_be_block(block.len() as u32) && begins_block(block));
@@ -229,10 +275,22 @@ mod tests {
         let one = Manifest::new(1, DEFAULT_CHUNK_SIZE, vec![chunk]).unwrap();
         assert!(one.blocks().is_empty());
         assert_eq!(file_of_one_chunk(chunk, 1), Some(one.id()));
-        assert!(!has_blocks(u64::from(DEFAULT_CHUNK_SIZE), DEFAULT_CHUNK_SIZE));
-        assert!(has_blocks(u64::from(DEFAULT_CHUNK_SIZE) + 1, DEFAULT_CHUNK_SIZE));
-        assert!(has_blocks(0, DEFAULT_CHUNK_SIZE), "the empty file has no chunk that could stand for it");
-        assert!(has_blocks(1, MIN_CHUNK_SIZE), "another chunk size is another file");
+        assert!(!has_blocks(
+            u64::from(DEFAULT_CHUNK_SIZE),
+            DEFAULT_CHUNK_SIZE
+        ));
+        assert!(has_blocks(
+            u64::from(DEFAULT_CHUNK_SIZE) + 1,
+            DEFAULT_CHUNK_SIZE
+        ));
+        assert!(
+            has_blocks(0, DEFAULT_CHUNK_SIZE),
+            "the empty file has no chunk that could stand for it"
+        );
+        assert!(
+            has_blocks(1, MIN_CHUNK_SIZE),
+            "another chunk size is another file"
+        );
     }
 
     #[test]

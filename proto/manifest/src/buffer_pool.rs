@@ -64,8 +64,18 @@ mod tests {
         let lent: Vec<Bytes> = (0..40).map(|_| lend(vec![7; 1 << 20])).collect();
         let copy = lent[0].clone();
         drop(lent);
-        let bytes = || KEPT.lock().unwrap().iter().map(Vec::capacity).sum::<usize>();
-        assert!(bytes() <= MAX_IDLE_BYTES && bytes() > MAX_IDLE_BYTES / 2, "{}", bytes());
+        let bytes = || {
+            KEPT.lock()
+                .unwrap()
+                .iter()
+                .map(Vec::capacity)
+                .sum::<usize>()
+        };
+        assert!(
+            bytes() <= MAX_IDLE_BYTES && bytes() > MAX_IDLE_BYTES / 2,
+            "{}",
+            bytes()
+        );
         assert_eq!(copy[..3], [7, 7, 7], "somebody has this one still");
         assert_eq!((buffer(900_000).len(), buffer(3).len()), (900_000, 3));
     }

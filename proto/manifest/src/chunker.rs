@@ -20,12 +20,20 @@ impl Chunker {
     /// Creates a chunker for chunks of `chunk_size` bytes. See [`crate::check_chunk_size`] for the valid
     /// range.
     pub fn new(chunk_size: u32) -> Self {
-        Self { chunk_size: chunk_size as usize, buffer: BytesMut::new(), total: 0, growth: usize::MAX }
+        Self {
+            chunk_size: chunk_size as usize,
+            buffer: BytesMut::new(),
+            total: 0,
+            growth: usize::MAX,
+        }
     }
 
     /// Like [`Chunker::new`], for input that may arrive slowly. The first chunk's buffer grows in steps.
     pub fn gradual(chunk_size: u32) -> Self {
-        Self { growth: 4, ..Self::new(chunk_size) }
+        Self {
+            growth: 4,
+            ..Self::new(chunk_size)
+        }
     }
 
     /// Returns the size of the buffers that the current chunk and `bytes` more need.
@@ -39,7 +47,11 @@ impl Chunker {
     }
 
     fn capacity_for(&self, length: usize) -> usize {
-        let mut capacity = if self.total == 0 { INITIAL_BUFFER_BYTES } else { self.chunk_size };
+        let mut capacity = if self.total == 0 {
+            INITIAL_BUFFER_BYTES
+        } else {
+            self.chunk_size
+        };
         while capacity < length {
             capacity = capacity.saturating_mul(self.growth);
         }

@@ -35,14 +35,20 @@ pub trait ErasureCode: Send + Sync {
 
 /// Returns the store's erasure code, with the fastest arithmetic that this processor supports.
 pub(crate) fn gf256(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError> {
-    if has_simd() { code::<galois_8::Field>(data, parity) } else { code::<Portable>(data, parity) }
+    if has_simd() {
+        code::<galois_8::Field>(data, parity)
+    } else {
+        code::<Portable>(data, parity)
+    }
 }
 
 fn code<F>(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError>
 where
     F: Field<Elem = u8> + Send + Sync + 'static,
 {
-    Ok(Box::new(ReedSolomon::<F>::new(data, parity).map_err(code_failed)?))
+    Ok(Box::new(
+        ReedSolomon::<F>::new(data, parity).map_err(code_failed)?,
+    ))
 }
 
 /// Returns true if the crate's C routines can run here. On x86-64 they are compiled for Haswell and crash
@@ -116,11 +122,16 @@ mod tests {
     #[test]
     fn portable_arithmetic_computes_the_same_shards() {
         for (data, parity) in [(1, 1), (4, 2), (10, 4)] {
-            let shards: Vec<Vec<u8>> =
-                (0..data).map(|n| (0..1001).map(|i| (i * 31 + n * 7) as u8).collect()).collect();
+            let shards: Vec<Vec<u8>> = (0..data)
+                .map(|n| (0..1001).map(|i| (i * 31 + n * 7) as u8).collect())
+                .collect();
             let slices: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
-            let (usual, portable) = (gf256(data, parity).unwrap(), code::<Portable>(data, parity).unwrap());
-            let (mut expected, mut found) = (vec![vec![0; 1001]; parity], vec![vec![9; 1001]; parity]);
+            let (usual, portable) = (
+                gf256(data, parity).unwrap(),
+                code::<Portable>(data, parity).unwrap(),
+            );
+            let (mut expected, mut found) =
+                (vec![vec![0; 1001]; parity], vec![vec![9; 1001]; parity]);
             usual.encode(&slices, &mut expected).unwrap();
             portable.encode(&slices, &mut found).unwrap();
             assert_eq!(found, expected);

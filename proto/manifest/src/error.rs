@@ -35,7 +35,9 @@ pub enum ManifestError {
     )]
     ChunkSize(u32),
     /// The number of chunks does not match the file size.
-    #[error("a file of {size} bytes with chunk size {chunk_size} must have {expected} chunks, not {found}")]
+    #[error(
+        "a file of {size} bytes with chunk size {chunk_size} must have {expected} chunks, not {found}"
+    )]
     ChunkCount {
         /// Size of the file in bytes.
         size: u64,

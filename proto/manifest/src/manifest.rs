@@ -28,10 +28,20 @@ impl Manifest {
         let expected = size.div_ceil(u64::from(chunk_size));
         if expected != chunks.len() as u64 {
             let found = chunks.len() as u64;
-            return Err(ManifestError::ChunkCount { size, chunk_size, expected, found });
+            return Err(ManifestError::ChunkCount {
+                size,
+                chunk_size,
+                expected,
+                found,
+            });
         }
         let root = merkle_root(&chunks);
-        Ok(Self { size, chunk_size, chunks, root })
+        Ok(Self {
+            size,
+            chunk_size,
+            chunks,
+            root,
+        })
     }
 
     /// Creates a manifest and verifies that it hashes to `id`.
@@ -48,7 +58,10 @@ impl Manifest {
         let manifest = Self::new(size, chunk_size, chunks)?;
         match manifest.id() {
             found if found == id => Ok(manifest),
-            found => Err(ManifestError::WrongFile { expected: id, found }),
+            found => Err(ManifestError::WrongFile {
+                expected: id,
+                found,
+            }),
         }
     }
 
@@ -86,7 +99,13 @@ impl Manifest {
     pub fn prove(&self, index: usize) -> Option<InclusionProof> {
         let chunk = *self.chunks.get(index)?;
         let path = tree(&self.chunks).proof(&[index]).proof_hashes().to_vec();
-        Some(InclusionProof::new(self.size, self.chunk_size, index as u64, chunk, path))
+        Some(InclusionProof::new(
+            self.size,
+            self.chunk_size,
+            index as u64,
+            chunk,
+            path,
+        ))
     }
 }
 
@@ -99,7 +118,11 @@ mod tests {
     fn ids_are_pinned() {
         let empty = Manifest::new(0, DEFAULT_CHUNK_SIZE, vec![]).unwrap();
         let one = Manifest::new(5, DEFAULT_CHUNK_SIZE, vec![ChunkId::of(b"hello")]).unwrap();
-        let chunks = vec![ChunkId::of(&[1; 65536]), ChunkId::of(&[2; 65536]), ChunkId::of(&[3; 10])];
+        let chunks = vec![
+            ChunkId::of(&[1; 65536]),
+            ChunkId::of(&[2; 65536]),
+            ChunkId::of(&[3; 10]),
+        ];
         let three = Manifest::new(131_082, 65_536, chunks).unwrap();
         let ids = [empty.id(), one.id(), three.id()].map(|id| id.to_string());
         // Computed by an independent implementation, as described in docs/formats.md.
@@ -115,11 +138,21 @@ mod tests {
 
     #[test]
     fn the_count_and_the_bounds_are_checked() {
-        assert_eq!(Manifest::new(0, 1, vec![]), Err(ManifestError::ChunkSize(1)));
-        assert_eq!(check_chunk_size((16 << 20) + 1), Err(ManifestError::ChunkSize((16 << 20) + 1)));
+        assert_eq!(
+            Manifest::new(0, 1, vec![]),
+            Err(ManifestError::ChunkSize(1))
+        );
+        assert_eq!(
+            check_chunk_size((16 << 20) + 1),
+            Err(ManifestError::ChunkSize((16 << 20) + 1))
+        );
         assert!(matches!(
             Manifest::new(65_537, 65_536, vec![ChunkId([0; 32])]),
-            Err(ManifestError::ChunkCount { expected: 2, found: 1, .. })
+            Err(ManifestError::ChunkCount {
+                expected: 2,
+                found: 1,
+                ..
+            })
         ));
     }
 
@@ -132,7 +165,10 @@ mod tests {
         assert!(a.id() != b.id() && a.id() != c.id());
         assert_eq!(
             Manifest::verified(b.id(), 1, 65_536, a.chunks().to_vec()),
-            Err(ManifestError::WrongFile { expected: b.id(), found: a.id() })
+            Err(ManifestError::WrongFile {
+                expected: b.id(),
+                found: a.id()
+            })
         );
     }
 }

@@ -71,13 +71,20 @@ mod tests {
     fn the_shape_is_that_of_rfc_9162() {
         let chunks: Vec<ChunkId> = (0..70u8).map(|i| ChunkId::of(&[i])).collect();
         for n in 0..=chunks.len() {
-            assert_eq!(merkle_root(&chunks[..n]), reference(&chunks[..n]), "{n} leaves");
+            assert_eq!(
+                merkle_root(&chunks[..n]),
+                reference(&chunks[..n]),
+                "{n} leaves"
+            );
         }
     }
 
     #[test]
     fn a_node_is_no_leaf() {
         let chunks: Vec<ChunkId> = (0..2u8).map(|i| ChunkId::of(&[i])).collect();
-        assert_ne!(merkle_root(&[ChunkId(merkle_root(&chunks))]), merkle_root(&chunks));
+        assert_ne!(
+            merkle_root(&[ChunkId(merkle_root(&chunks))]),
+            merkle_root(&chunks)
+        );
     }
 }

@@ -54,16 +54,32 @@ impl Outline {
         let expected = size.div_ceil(u64::from(chunk_size));
         let found = parts.len() as u64 * MAX_CHUNKS_PER_COMMIT as u64 + rest.len() as u64;
         if found != expected || parts.len() as u64 != full_parts(expected) {
-            return Err(ManifestError::ChunkCount { size, chunk_size, expected, found });
+            return Err(ManifestError::ChunkCount {
+                size,
+                chunk_size,
+                expected,
+                found,
+            });
         }
         let mut roots: Vec<[u8; 32]> = parts.iter().map(|part| part.root).collect();
         if !rest.is_empty() {
             roots.push(merkle_root(&rest));
         }
-        let root = MerkleTree::<NodeHasher>::from_leaves(&roots).root().unwrap_or_else(empty_root);
+        let root = MerkleTree::<NodeHasher>::from_leaves(&roots)
+            .root()
+            .unwrap_or_else(empty_root);
         match file_id(size, chunk_size, &root) {
-            found if found == id => Ok(Self { size, chunk_size, parts, rest, root }),
-            found => Err(ManifestError::WrongFile { expected: id, found }),
+            found if found == id => Ok(Self {
+                size,
+                chunk_size,
+                parts,
+                rest,
+                root,
+            }),
+            found => Err(ManifestError::WrongFile {
+                expected: id,
+                found,
+            }),
         }
     }
 
@@ -84,7 +100,12 @@ impl Outline {
         has_blocks(self.size, self.chunk_size).then(|| {
             let parts = self.parts.iter().map(|part| part.block).collect();
             let rest = self.rest.clone();
-            let root = Block::Root { size: self.size, chunk_size: self.chunk_size, parts, rest };
+            let root = Block::Root {
+                size: self.size,
+                chunk_size: self.chunk_size,
+                parts,
+                rest,
+            };
             ChunkId::of(&root.encode())
         })
     }
@@ -99,22 +120,48 @@ mod tests {
     #[test]
     fn an_outline_says_what_the_manifest_says() {
         const FULL: usize = MAX_CHUNKS_PER_COMMIT;
-        for count in [0, 1, 2, FULL - 1, FULL, FULL + 1, 2 * FULL, 2 * FULL + 3, 5 * FULL + 1] {
-            let chunks: Vec<ChunkId> = (0..count as u64).map(|n| ChunkId::of(&n.to_le_bytes())).collect();
+        for count in [
+            0,
+            1,
+            2,
+            FULL - 1,
+            FULL,
+            FULL + 1,
+            2 * FULL,
+            2 * FULL + 3,
+            5 * FULL + 1,
+        ] {
+            let chunks: Vec<ChunkId> = (0..count as u64)
+                .map(|n| ChunkId::of(&n.to_le_bytes()))
+                .collect();
             let size = (count as u64 * u64::from(MIN_CHUNK_SIZE)).saturating_sub(7);
             let manifest = Manifest::new(size, MIN_CHUNK_SIZE, chunks.clone()).unwrap();
             let blocks = manifest.block_ids();
             let full = full_parts(count as u64) as usize;
             let (in_parts, rest) = chunks.split_at(full * FULL);
             let sums = in_parts.chunks(FULL).zip(&blocks);
-            let parts = sums.map(|(ids, block)| PartSum { root: merkle_root(ids), block: *block }).collect();
+            let parts = sums
+                .map(|(ids, block)| PartSum {
+                    root: merkle_root(ids),
+                    block: *block,
+                })
+                .collect();
             let outline =
-                Outline::verified(manifest.id(), size, MIN_CHUNK_SIZE, parts, rest.to_vec()).unwrap();
+                Outline::verified(manifest.id(), size, MIN_CHUNK_SIZE, parts, rest.to_vec())
+                    .unwrap();
             assert_eq!(outline.root(), manifest.root(), "{count} chunks");
-            assert_eq!(outline.root_block(), blocks.last().copied(), "{count} chunks");
+            assert_eq!(
+                outline.root_block(),
+                blocks.last().copied(),
+                "{count} chunks"
+            );
             if !rest.is_empty() {
                 let last = rest.len() - 1;
-                assert_eq!(outline.rest_length(last), manifest.chunk_length(count - 1), "{count} chunks");
+                assert_eq!(
+                    outline.rest_length(last),
+                    manifest.chunk_length(count - 1),
+                    "{count} chunks"
+                );
             }
         }
     }
@@ -123,13 +170,27 @@ mod tests {
     fn outline_with_wrong_count_or_order_is_rejected() {
         let chunks: Vec<ChunkId> = (0..3u8).map(|n| ChunkId::of(&[n])).collect();
         let size = 3 * u64::from(MIN_CHUNK_SIZE);
-        let id = Manifest::new(size, MIN_CHUNK_SIZE, chunks.clone()).unwrap().id();
+        let id = Manifest::new(size, MIN_CHUNK_SIZE, chunks.clone())
+            .unwrap()
+            .id();
         let verified = |parts, rest| Outline::verified(id, size, MIN_CHUNK_SIZE, parts, rest);
         assert!(verified(vec![], chunks.clone()).is_ok());
-        let part = PartSum { root: merkle_root(&chunks), block: chunks[0] };
-        assert!(matches!(verified(vec![part], chunks.clone()), Err(ManifestError::ChunkCount { .. })));
-        assert!(matches!(verified(vec![], chunks[..2].to_vec()), Err(ManifestError::ChunkCount { .. })));
+        let part = PartSum {
+            root: merkle_root(&chunks),
+            block: chunks[0],
+        };
+        assert!(matches!(
+            verified(vec![part], chunks.clone()),
+            Err(ManifestError::ChunkCount { .. })
+        ));
+        assert!(matches!(
+            verified(vec![], chunks[..2].to_vec()),
+            Err(ManifestError::ChunkCount { .. })
+        ));
         let turned = chunks.iter().rev().copied().collect();
-        assert!(matches!(verified(vec![], turned), Err(ManifestError::WrongFile { .. })));
+        assert!(matches!(
+            verified(vec![], turned),
+            Err(ManifestError::WrongFile { .. })
+        ));
     }
 }

@@ -45,10 +45,22 @@ mod tests {
     #[test]
     fn the_hash_is_that_of_the_whole_however_it_is_cut() {
         let whole: Vec<u8> = (0..200_003u32).map(|n| (n % 251) as u8).collect();
-        for length in [1, 1_400, STRIDE - 1, STRIDE, STRIDE + 1, 64_970, whole.len()] {
+        for length in [
+            1,
+            1_400,
+            STRIDE - 1,
+            STRIDE,
+            STRIDE + 1,
+            64_970,
+            whole.len(),
+        ] {
             let mut hasher = PartHasher::default();
             whole.chunks(length).for_each(|part| hasher.update(part));
-            assert_eq!(hasher.finish(), *blake3::hash(&whole).as_bytes(), "parts of {length}");
+            assert_eq!(
+                hasher.finish(),
+                *blake3::hash(&whole).as_bytes(),
+                "parts of {length}"
+            );
         }
     }
 }

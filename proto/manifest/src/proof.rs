@@ -77,8 +77,21 @@ pub struct InclusionProof {
 }
 
 impl InclusionProof {
-    pub(crate) fn new(size: u64, chunk_size: u32, index: u64, chunk: ChunkId, path: Vec<[u8; 32]>) -> Self {
-        Self { version: VERSION, size, chunk_size, index, chunk, path }
+    pub(crate) fn new(
+        size: u64,
+        chunk_size: u32,
+        index: u64,
+        chunk: ChunkId,
+        path: Vec<[u8; 32]>,
+    ) -> Self {
+        Self {
+            version: VERSION,
+            size,
+            chunk_size,
+            index,
+            chunk,
+            path,
+        }
     }
 
     /// Returns the id of the chunk that the proof is for.
@@ -114,13 +127,24 @@ impl InclusionProof {
         // rs_merkle accepts a path with surplus hashes, so check the exact length.
         let expected = path_length(index, count);
         if self.path.len() != expected {
-            return Err(ProofError::PathLength { expected, found: self.path.len() });
+            return Err(ProofError::PathLength {
+                expected,
+                found: self.path.len(),
+            });
         }
-        let found = self.root().map(|root| file_id(self.size, self.chunk_size, &root));
+        let found = self
+            .root()
+            .map(|root| file_id(self.size, self.chunk_size, &root));
         match found {
             Some(found) if found == file => Ok(()),
-            Some(found) => Err(ProofError::WrongFile { expected: file, found }),
-            None => Err(ProofError::PathLength { expected, found: self.path.len() }),
+            Some(found) => Err(ProofError::WrongFile {
+                expected: file,
+                found,
+            }),
+            None => Err(ProofError::PathLength {
+                expected,
+                found: self.path.len(),
+            }),
         }
     }
 
@@ -134,17 +158,28 @@ impl InclusionProof {
         self.verify(file)?;
         let expected = chunk_length(self.size, self.chunk_size, self.index);
         if bytes.len() as u64 != u64::from(expected) {
-            return Err(ProofError::WrongLength { expected, found: bytes.len() as u64 });
+            return Err(ProofError::WrongLength {
+                expected,
+                found: bytes.len() as u64,
+            });
         }
         match ChunkId::of(bytes) {
             found if found == self.chunk => Ok(()),
-            found => Err(ProofError::WrongBytes { expected: self.chunk, found }),
+            found => Err(ProofError::WrongBytes {
+                expected: self.chunk,
+                found,
+            }),
         }
     }
 
     fn root(&self) -> Option<[u8; 32]> {
-        let (index, count) = (usize::try_from(self.index).ok()?, usize::try_from(self.count()).ok()?);
-        MerkleProof::<NodeHasher>::new(self.path.clone()).root(&[index], &[leaf(&self.chunk)], count).ok()
+        let (index, count) = (
+            usize::try_from(self.index).ok()?,
+            usize::try_from(self.count()).ok()?,
+        );
+        MerkleProof::<NodeHasher>::new(self.path.clone())
+            .root(&[index], &[leaf(&self.chunk)], count)
+            .ok()
     }
 }
 
@@ -176,9 +211,12 @@ mod hex_path {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<[u8; 32]>, D::Error> {
         let texts = Vec::<String>::deserialize(d)?;
         if texts.len() > MAX_PATH {
-            return Err(D::Error::custom("the Merkle path is longer than the maximum tree depth"));
+            return Err(D::Error::custom(
+                "the Merkle path is longer than the maximum tree depth",
+            ));
         }
-        let hash = |t: &String| parse_hex(t).ok_or_else(|| D::Error::custom("expected 64 hex digits"));
+        let hash =
+            |t: &String| parse_hex(t).ok_or_else(|| D::Error::custom("expected 64 hex digits"));
         texts.iter().map(hash).collect()
     }
 }
@@ -215,10 +253,16 @@ mod tests {
             let expected = proof.path.len();
             proof.path.push([0; 32]);
             let found = expected + 1;
-            assert_eq!(proof.verify(m.id()), Err(ProofError::PathLength { expected, found }));
+            assert_eq!(
+                proof.verify(m.id()),
+                Err(ProofError::PathLength { expected, found })
+            );
             proof.path.truncate(expected - 1);
             let found = expected - 1;
-            assert_eq!(proof.verify(m.id()), Err(ProofError::PathLength { expected, found }));
+            assert_eq!(
+                proof.verify(m.id()),
+                Err(ProofError::PathLength { expected, found })
+            );
         }
     }
 
@@ -230,11 +274,17 @@ mod tests {
         assert_eq!(proof.verify_bytes(m.id(), &bytes), Ok(()));
         assert!(matches!(
             proof.verify_bytes(m.id(), &bytes[1..]),
-            Err(ProofError::WrongLength { expected: 65_536, found: 65_535 })
+            Err(ProofError::WrongLength {
+                expected: 65_536,
+                found: 65_535
+            })
         ));
         let mut wrong = bytes;
         wrong[9] ^= 1;
-        assert!(matches!(proof.verify_bytes(m.id(), &wrong), Err(ProofError::WrongBytes { .. })));
+        assert!(matches!(
+            proof.verify_bytes(m.id(), &wrong),
+            Err(ProofError::WrongBytes { .. })
+        ));
     }
 
     proptest! {

@@ -5,7 +5,9 @@
 //! extra has to be stored.
 
 use blake3::Hasher;
-use blake3::hazmat::{HasherExt, Mode, left_subtree_len, merge_subtrees_non_root, merge_subtrees_root};
+use blake3::hazmat::{
+    HasherExt, Mode, left_subtree_len, merge_subtrees_non_root, merge_subtrees_root,
+};
 use wmall_proto::challenge::{LEAF, SliceProof};
 
 /// Returns the number of leaves in a piece of `length` bytes. An empty piece has one leaf.
@@ -31,13 +33,18 @@ pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
             (rest, offset) = (right, middle);
         }
     }
-    Some(SliceProof { bytes: rest.to_vec(), siblings })
+    Some(SliceProof {
+        bytes: rest.to_vec(),
+        siblings,
+    })
 }
 
 /// Returns true if `proof` holds the leaf at index `leaf` of the data that hashes to `digest`. The caller
 /// must get `length` from a trusted source, because a proof for one leaf does not establish it.
 pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProof) -> bool {
-    let Some(at) = (leaf as usize).checked_mul(LEAF) else { return false };
+    let Some(at) = (leaf as usize).checked_mul(LEAF) else {
+        return false;
+    };
     let (mut length, mut offset) = (length as usize, 0);
     if at >= length.max(1) {
         return false;
@@ -62,7 +69,11 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
     }
     let mut value = chaining_value(&proof.bytes, offset);
     for (depth, (goes_left, sibling)) in turns.iter().zip(&proof.siblings).enumerate().rev() {
-        let (left, right) = if *goes_left { (&value, sibling) } else { (sibling, &value) };
+        let (left, right) = if *goes_left {
+            (&value, sibling)
+        } else {
+            (sibling, &value)
+        };
         if depth == 0 {
             return merge_subtrees_root(left, right, Mode::Hash) == *digest;
         }
@@ -83,22 +94,31 @@ mod tests {
     use super::*;
 
     fn piece(length: usize) -> Vec<u8> {
-        (0..length).map(|i| (i.wrapping_mul(2_654_435_761) >> 7) as u8).collect()
+        (0..length)
+            .map(|i| (i.wrapping_mul(2_654_435_761) >> 7) as u8)
+            .collect()
     }
 
     #[test]
     fn every_leaf_of_every_shape_is_proven_and_no_other() {
         let around = [1, 2, 3, 4, 5, 7, 8, 9, 16, 63, 64, 65].map(|n| n * LEAF);
-        let lengths = around.into_iter().flat_map(|n| [n - 1, n, n + 1]).chain([0, 1, 1023, 1024, 1025]);
+        let lengths = around
+            .into_iter()
+            .flat_map(|n| [n - 1, n, n + 1])
+            .chain([0, 1, 1023, 1024, 1025]);
         for length in lengths {
             let bytes = piece(length);
             let digest = *blake3::hash(&bytes).as_bytes();
             let count = leaves(length as u32);
-            for leaf in
-                [0, 1, count / 2, count.saturating_sub(2), count - 1].into_iter().filter(|l| *l < count)
+            for leaf in [0, 1, count / 2, count.saturating_sub(2), count - 1]
+                .into_iter()
+                .filter(|l| *l < count)
             {
                 let proof = prove_slice(&bytes, leaf).unwrap();
-                assert!(verify_slice(&digest, length as u32, leaf, &proof), "{length} {leaf}");
+                assert!(
+                    verify_slice(&digest, length as u32, leaf, &proof),
+                    "{length} {leaf}"
+                );
                 assert!(!verify_slice(&digest, length as u32, leaf + 1, &proof));
                 let mut other = digest;
                 other[31] ^= 1;
@@ -106,7 +126,10 @@ mod tests {
                 let mut wrong = proof.clone();
                 if let Some(byte) = wrong.bytes.last_mut() {
                     *byte ^= 1;
-                    assert!(!verify_slice(&digest, length as u32, leaf, &wrong), "{length} {leaf}");
+                    assert!(
+                        !verify_slice(&digest, length as u32, leaf, &wrong),
+                        "{length} {leaf}"
+                    );
                 }
                 for i in 0..proof.siblings.len() {
                     let mut wrong = proof.clone();

@@ -32,7 +32,11 @@ impl Stripe {
             return Err(StripeError::NoStripe(scheme));
         };
         let (data, parity) = (usize::from(data), usize::from(parity));
-        Ok(Self { data, parity, code: gf256(data, parity)? })
+        Ok(Self {
+            data,
+            parity,
+            code: gf256(data, parity)?,
+        })
     }
 
     /// Encodes the chunk formed by concatenating `parts`. Returns one shard per slot, each with the length
@@ -44,8 +48,12 @@ impl Stripe {
     pub fn cut(&self, parts: &[Bytes]) -> Result<Vec<Bytes>, StripeError> {
         let length: usize = parts.iter().map(Bytes::len).sum();
         let each = length.div_ceil(self.data);
-        let mut pieces: Vec<Bytes> = (0..self.data).map(|i| piece_of(parts, i * each, each)).collect();
-        let mut parity: Vec<Vec<u8>> = (0..self.parity).map(|_| buffer_pool::buffer(each)).collect();
+        let mut pieces: Vec<Bytes> = (0..self.data)
+            .map(|i| piece_of(parts, i * each, each))
+            .collect();
+        let mut parity: Vec<Vec<u8>> = (0..self.parity)
+            .map(|_| buffer_pool::buffer(each))
+            .collect();
         let data: Vec<&[u8]> = pieces.iter().map(|piece| &piece[..]).collect();
         self.code.encode(&data, &mut parity)?;
         pieces.extend(parity.into_iter().map(buffer_pool::lend));
@@ -70,12 +78,21 @@ impl Stripe {
     /// # Errors
     ///
     /// Fails with [`StripeError::TooFew`] if fewer than `data` shards have the expected length.
-    pub fn join(&self, pieces: Vec<Option<Vec<u8>>>, length: u32) -> Result<Vec<Bytes>, StripeError> {
+    pub fn join(
+        &self,
+        pieces: Vec<Option<Vec<u8>>>,
+        length: u32,
+    ) -> Result<Vec<Bytes>, StripeError> {
         let mut pieces = self.usable(pieces, length)?;
         if pieces[..self.data].iter().any(Option::is_none) {
             self.code.restore_data(&mut pieces)?;
         }
-        let data = pieces.into_iter().take(self.data).flatten().map(Bytes::from).collect();
+        let data = pieces
+            .into_iter()
+            .take(self.data)
+            .flatten()
+            .map(Bytes::from)
+            .collect();
         Ok(clipped(data, length as usize))
     }
 
@@ -98,7 +115,12 @@ impl Stripe {
             self.code.restore_all(&mut pieces)
         }?;
         let none = || StripeError::Code(format!("slot {slot} is out of range"));
-        pieces.into_iter().nth(slot).flatten().map(Bytes::from).ok_or_else(none)
+        pieces
+            .into_iter()
+            .nth(slot)
+            .flatten()
+            .map(Bytes::from)
+            .ok_or_else(none)
     }
 
     /// Returns one entry per slot, dropping shards of the wrong length. Fails if too few remain.
@@ -109,9 +131,15 @@ impl Stripe {
     ) -> Result<Vec<Option<Vec<u8>>>, StripeError> {
         let each = (length as usize).div_ceil(self.data);
         pieces.resize(self.data + self.parity, None);
-        pieces.iter_mut().for_each(|piece| *piece = piece.take().filter(|p| p.len() == each));
+        pieces
+            .iter_mut()
+            .for_each(|piece| *piece = piece.take().filter(|p| p.len() == each));
         let (good, needed) = (pieces.iter().flatten().count(), self.data);
-        if good < needed { Err(StripeError::TooFew { good, needed }) } else { Ok(pieces) }
+        if good < needed {
+            Err(StripeError::TooFew { good, needed })
+        } else {
+            Ok(pieces)
+        }
     }
 }
 
@@ -162,7 +190,9 @@ mod tests {
     }
 
     fn sample(length: usize) -> Vec<u8> {
-        (0..length as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect()
+        (0..length as u32)
+            .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
+            .collect()
     }
 
     fn flat(parts: Vec<Bytes>) -> Vec<u8> {
@@ -171,7 +201,9 @@ mod tests {
 
     #[test]
     fn pieces_are_pinned() {
-        let pieces = stripe("rs:4+2").cut(&[Bytes::from_static(b"0123456789")]).unwrap();
+        let pieces = stripe("rs:4+2")
+            .cut(&[Bytes::from_static(b"0123456789")])
+            .unwrap();
         let hex: Vec<String> = pieces.iter().map(|p| wmall_proto::ids::to_hex(p)).collect();
         assert_eq!(hex[..4], ["303132", "333435", "363738", "390000"]);
         // Computed by an independent implementation in another language.
@@ -194,7 +226,11 @@ mod tests {
             }
             assert_eq!(flat(joined.unwrap()), chunk);
             for slot in (0..6).filter(|i| lost & 1 << i != 0) {
-                assert_eq!(stripe.rebuild(kept.clone(), 100_003, slot).unwrap(), pieces[slot], "{slot}");
+                assert_eq!(
+                    stripe.rebuild(kept.clone(), 100_003, slot).unwrap(),
+                    pieces[slot],
+                    "{slot}"
+                );
             }
         }
     }
@@ -204,7 +240,12 @@ mod tests {
         let stripe = stripe("rs:4+2");
         let cut = |n: u8| {
             let chunk: Vec<u8> = sample(400_000).iter().map(|b| b ^ n).collect();
-            stripe.cut(&[chunk.into()]).unwrap().iter().map(|piece| piece.to_vec()).collect::<Vec<_>>()
+            stripe
+                .cut(&[chunk.into()])
+                .unwrap()
+                .iter()
+                .map(|piece| piece.to_vec())
+                .collect::<Vec<_>>()
         };
         let first = cut(0);
         assert_ne!(cut(1)[4..], first[4..]);
@@ -215,9 +256,19 @@ mod tests {
     fn pieces_of_another_length_do_not_count() {
         let stripe = stripe("rs:2+1");
         let pieces = stripe.cut(&[Bytes::from(sample(10))]).unwrap();
-        let short = vec![Some(pieces[0].to_vec()), Some(pieces[1][1..].to_vec()), None];
-        assert_eq!(stripe.join(short, 10), Err(StripeError::TooFew { good: 1, needed: 2 }));
-        assert!(matches!(Stripe::new("3x".parse().unwrap()), Err(StripeError::NoStripe(_))));
+        let short = vec![
+            Some(pieces[0].to_vec()),
+            Some(pieces[1][1..].to_vec()),
+            None,
+        ];
+        assert_eq!(
+            stripe.join(short, 10),
+            Err(StripeError::TooFew { good: 1, needed: 2 })
+        );
+        assert!(matches!(
+            Stripe::new("3x".parse().unwrap()),
+            Err(StripeError::NoStripe(_))
+        ));
     }
 
     proptest! {

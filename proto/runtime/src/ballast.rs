@@ -30,7 +30,11 @@ pub fn held_in(folder: &Path) -> u64 {
 /// Returns a file's length if the file system has set blocks aside for it, and 0 if the file is sparse. ZFS
 /// reports somewhat fewer blocks than a file has.
 fn reserved(meta: &fs::Metadata) -> u64 {
-    if meta.blocks() * 512 >= meta.len() / 2 { meta.len() } else { 0 }
+    if meta.blocks() * 512 >= meta.len() / 2 {
+        meta.len()
+    } else {
+        0
+    }
 }
 
 /// Makes an empty file occupy `bytes` on disk, unless `fallocate` has already done so.
@@ -43,7 +47,9 @@ fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
     }
     const BLOCK: usize = 1 << 16;
     for offset in (0..bytes).step_by(BLOCK) {
-        file.write_all(&crate::random::bytes::<BLOCK>()[..(bytes - offset).min(BLOCK as u64) as usize])?;
+        file.write_all(
+            &crate::random::bytes::<BLOCK>()[..(bytes - offset).min(BLOCK as u64) as usize],
+        )?;
     }
     file.sync_all()
 }
@@ -55,7 +61,12 @@ impl Ballast {
     /// if space is already low.
     pub fn new(folder: PathBuf, bytes: u64, low: u64) -> Self {
         let there = Mutex::new(bytes > 0 && held_in(&folder) == bytes);
-        let ballast = Self { folder, bytes, low, there };
+        let ballast = Self {
+            folder,
+            bytes,
+            low,
+            there,
+        };
         ballast.relieve();
         ballast.restore();
         ballast
@@ -72,7 +83,10 @@ impl Ballast {
         if *there || self.bytes == 0 {
             return;
         }
-        if self.free().is_none_or(|free| free < 2 * self.bytes + 4 * self.low) {
+        if self
+            .free()
+            .is_none_or(|free| free < 2 * self.bytes + 4 * self.low)
+        {
             return;
         }
         let made = File::create(self.folder.join(FILE)).and_then(|file| {
@@ -125,7 +139,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join(FILE);
         // This is what `fallocate` leaves on ZFS.
-        let sparse = || File::create(&path).and_then(|file| file.set_len(BYTES).map(|()| file)).unwrap();
+        let sparse = || {
+            File::create(&path)
+                .and_then(|file| file.set_len(BYTES).map(|()| file))
+                .unwrap()
+        };
         let file = sparse();
         assert_eq!(held_in(folder.path()), 0);
         fill(&file, BYTES).unwrap();
@@ -136,7 +154,11 @@ mod tests {
 
         sparse();
         Ballast::new(folder.path().into(), BYTES, 0);
-        assert_eq!(held_in(folder.path()), BYTES, "a sparse ballast is replaced");
+        assert_eq!(
+            held_in(folder.path()),
+            BYTES,
+            "a sparse ballast is replaced"
+        );
     }
 
     #[test]

@@ -70,8 +70,18 @@ impl Bounded {
         tls: Option<&TlsFiles>,
         (most, life): (usize, Duration),
     ) -> io::Result<Self> {
-        let tls = tls.cloned().map(Tls::new).transpose().map_err(io::Error::other)?;
-        Ok(Self { listener: TcpListener::bind(address).await?, tls, most, life, open: VecDeque::new() })
+        let tls = tls
+            .cloned()
+            .map(Tls::new)
+            .transpose()
+            .map_err(io::Error::other)?;
+        Ok(Self {
+            listener: TcpListener::bind(address).await?,
+            tls,
+            most,
+            life,
+            open: VecDeque::new(),
+        })
     }
 
     fn admit(&mut self, stream: TcpStream, caller: &Caller) -> Connection {
@@ -88,7 +98,12 @@ impl Bounded {
         let open = Arc::new(CancellationToken::new());
         self.open.push_back(Arc::downgrade(&open));
         let over = Box::pin((*open).clone().cancelled_owned());
-        Connection { stream, over, late: Box::pin(tokio::time::sleep(self.life)), _open: open }
+        Connection {
+            stream,
+            over,
+            late: Box::pin(tokio::time::sleep(self.life)),
+            _open: open,
+        }
     }
 }
 
@@ -100,7 +115,10 @@ impl axum::serve::Listener for Bounded {
         loop {
             match self.listener.accept().await {
                 Ok((stream, address)) => {
-                    let caller = Caller { address, certificate: Arc::default() };
+                    let caller = Caller {
+                        address,
+                        certificate: Arc::default(),
+                    };
                     return (self.admit(stream, &caller), caller);
                 }
                 // The peer disconnected, or file descriptors ran out. A later `accept` may succeed.
@@ -117,14 +135,22 @@ impl axum::serve::Listener for Bounded {
     }
 
     fn local_addr(&self) -> io::Result<Caller> {
-        Ok(Caller { address: self.listener.local_addr()?, certificate: Arc::default() })
+        Ok(Caller {
+            address: self.listener.local_addr()?,
+            certificate: Arc::default(),
+        })
     }
 }
 
 impl Connection {
     fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        let over = self.over.as_mut().poll(context).is_ready() || self.late.as_mut().poll(context).is_ready();
-        if over { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
+        let over = self.over.as_mut().poll(context).is_ready()
+            || self.late.as_mut().poll(context).is_ready();
+        if over {
+            Err(io::ErrorKind::TimedOut.into())
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -140,7 +166,11 @@ impl AsyncRead for Connection {
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.check(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
@@ -163,14 +193,19 @@ mod tests {
     #[tokio::test]
     async fn the_oldest_connection_makes_room_and_an_idle_one_ends() {
         let any = ([127, 0, 0, 1], 0).into();
-        let mut bounded = Bounded::bind(any, None, (2, Duration::from_secs(60))).await.unwrap();
+        let mut bounded = Bounded::bind(any, None, (2, Duration::from_secs(60)))
+            .await
+            .unwrap();
         let address = bounded.local_addr().unwrap().address;
         let (mut clients, mut served) = (Vec::new(), Vec::new());
         for _ in 0..3 {
             clients.push(TcpStream::connect(address).await.unwrap());
             served.push(bounded.accept().await.0);
         }
-        assert_eq!(served[0].read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(
+            served[0].read_u8().await.unwrap_err().kind(),
+            io::ErrorKind::TimedOut
+        );
         for i in [1, 2] {
             clients[i].write_u8(7).await.unwrap();
             assert_eq!(served[i].read_u8().await.unwrap(), 7);
@@ -186,6 +221,9 @@ mod tests {
         assert_eq!(last.read_u8().await.unwrap(), 9);
         let _client = TcpStream::connect(address).await.unwrap();
         let (mut short, _) = bounded.accept().await;
-        assert_eq!(short.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(
+            short.read_u8().await.unwrap_err().kind(),
+            io::ErrorKind::TimedOut
+        );
     }
 }

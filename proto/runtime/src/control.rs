@@ -90,10 +90,15 @@ impl Control {
 
     /// Serves commands with `answer` until the returned future is dropped.
     pub async fn serve(self, answer: impl Fn(String) -> Answering + Send + Sync + 'static) {
-        let (places, answer) = (Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS)), Arc::new(answer));
+        let (places, answer) = (
+            Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS)),
+            Arc::new(answer),
+        );
         let mut answering = tokio::task::JoinSet::new();
         loop {
-            let Ok(place) = places.clone().acquire_owned().await else { return };
+            let Ok(place) = places.clone().acquire_owned().await else {
+                return;
+            };
             let stream = match self.0.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
@@ -140,13 +145,20 @@ mod tests {
             let folder = folder.clone();
             tokio::task::spawn_blocking(move || command(&folder, line, PATIENCE))
         };
-        assert!(matches!(ask("x").await.unwrap(), Err(ControlError::NotRunning(_))));
+        assert!(matches!(
+            ask("x").await.unwrap(),
+            Err(ControlError::NotRunning(_))
+        ));
         for _ in 0..2 {
             let control = Control::bind(&folder).unwrap();
             let serving = tokio::spawn(control.serve(|line| {
-                Box::pin(
-                    async move { if line == "go" { Ok("done".into()) } else { Err(format!("no {line}")) } },
-                )
+                Box::pin(async move {
+                    if line == "go" {
+                        Ok("done".into())
+                    } else {
+                        Err(format!("no {line}"))
+                    }
+                })
             }));
             assert_eq!(ask("go").await.unwrap().unwrap(), "done");
             assert!(
@@ -154,7 +166,10 @@ mod tests {
             );
             serving.abort();
             let _ = serving.await;
-            assert!(matches!(ask("go").await.unwrap(), Err(ControlError::NotRunning(_))));
+            assert!(matches!(
+                ask("go").await.unwrap(),
+                Err(ControlError::NotRunning(_))
+            ));
         }
     }
 }

@@ -9,7 +9,10 @@ use crate::metrics::{self, Metrics, MetricsError};
 /// unlimited.
 pub fn raise_limit() -> u64 {
     let before = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: before.maximum, maximum: before.maximum };
+    let raised = Rlimit {
+        current: before.maximum,
+        maximum: before.maximum,
+    };
     if before.current != before.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
@@ -40,13 +43,19 @@ pub struct TooFewFiles {
 /// descriptors. An index that fails to open a file is unusable until the next start.
 pub fn check_limit(limit: u64, of_disks: u64) -> Result<(), TooFewFiles> {
     let needed = of_disks.saturating_add(RESERVED_FDS);
-    if limit < needed { Err(TooFewFiles { needed, limit }) } else { Ok(()) }
+    if limit < needed {
+        Err(TooFewFiles { needed, limit })
+    } else {
+        Ok(())
+    }
 }
 
 /// Exports the limit as the `wmall_open_files_limit` metric.
 pub fn show_limit(metrics: &Metrics, limit: u64) -> Result<(), MetricsError> {
-    let gauge =
-        metrics.gauge("wmall_open_files_limit", "Maximum number of files that the process may have open.")?;
+    let gauge = metrics.gauge(
+        "wmall_open_files_limit",
+        "Maximum number of files that the process may have open.",
+    )?;
     metrics::set(&gauge, limit);
     Ok(())
 }
@@ -59,12 +68,21 @@ mod tests {
     fn the_soft_limit_becomes_the_hard_one() {
         let limit = raise_limit();
         let now = getrlimit(Resource::Nofile);
-        assert_eq!((now.current, limit), (now.maximum, now.maximum.unwrap_or(u64::MAX)));
+        assert_eq!(
+            (now.current, limit),
+            (now.maximum, now.maximum.unwrap_or(u64::MAX))
+        );
     }
 
     #[test]
     fn limit_must_cover_disk_and_reserved_descriptors() {
         assert_eq!(check_limit(1024, 512), Ok(()));
-        assert_eq!(check_limit(1024, 513), Err(TooFewFiles { needed: 1025, limit: 1024 }));
+        assert_eq!(
+            check_limit(1024, 513),
+            Err(TooFewFiles {
+                needed: 1025,
+                limit: 1024
+            })
+        );
     }
 }

@@ -30,7 +30,10 @@ pub struct FolderLock(File);
 impl FolderLock {
     /// Locks the directory, which must exist.
     pub fn acquire(folder: &Path) -> Result<Self, FolderError> {
-        let failed = |source| FolderError::Io { path: folder.display().to_string(), source };
+        let failed = |source| FolderError::Io {
+            path: folder.display().to_string(),
+            source,
+        };
         let path = folder.join("LOCK");
         let mut file = OpenOptions::new()
             .create(true)
@@ -42,7 +45,9 @@ impl FolderLock {
         if !file.try_lock_exclusive().map_err(failed)? {
             return Err(FolderError::Locked(folder.display().to_string()));
         }
-        file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(failed)?;
+        file.set_len(0)
+            .and_then(|()| writeln!(file, "{}", std::process::id()))
+            .map_err(failed)?;
         Ok(Self(file))
     }
 }
@@ -67,7 +72,11 @@ pub fn write_durably(folder: &Path, name: &str, bytes: &[u8], mode: u32) -> std:
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     std::fs::rename(temporary, folder.join(name))?;
@@ -89,7 +98,10 @@ mod tests {
     fn a_second_holder_is_refused_until_the_first_lets_go() {
         let folder = tempfile::tempdir().unwrap();
         let first = FolderLock::acquire(folder.path()).unwrap();
-        assert!(matches!(FolderLock::acquire(folder.path()), Err(FolderError::Locked(_))));
+        assert!(matches!(
+            FolderLock::acquire(folder.path()),
+            Err(FolderError::Locked(_))
+        ));
         let _copy_of_a_child = first.0.try_clone().unwrap();
         drop(first);
         FolderLock::acquire(folder.path()).unwrap();
@@ -102,10 +114,19 @@ mod tests {
         std::fs::write(folder.path().join("note.new"), "half of somethi").unwrap();
         for text in ["one", "two"] {
             write_durably(folder.path(), "note", text.as_bytes(), 0o600).unwrap();
-            assert_eq!(std::fs::read_to_string(folder.path().join("note")).unwrap(), text);
+            assert_eq!(
+                std::fs::read_to_string(folder.path().join("note")).unwrap(),
+                text
+            );
         }
-        let mode = std::fs::metadata(folder.path().join("note")).unwrap().permissions().mode();
-        assert_eq!((mode & 0o777, folder.path().join("note.new").exists()), (0o600, false));
+        let mode = std::fs::metadata(folder.path().join("note"))
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(
+            (mode & 0o777, folder.path().join("note.new").exists()),
+            (0o600, false)
+        );
     }
 
     #[test]

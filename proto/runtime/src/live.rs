@@ -55,7 +55,10 @@ impl Section {
 
     /// Returns the live keys whose current value differs from the one in `other`.
     fn unlike(&self, other: &Table) -> impl Iterator<Item = &'static str> {
-        self.keys.iter().copied().filter(|key| self.counts.get(*key) != other.get(*key))
+        self.keys
+            .iter()
+            .copied()
+            .filter(|key| self.counts.get(*key) != other.get(*key))
     }
 }
 
@@ -73,24 +76,36 @@ pub fn offer<T: Serialize + DeserializeOwned>(
     value: &T,
     take: impl Fn(&T) -> Result<(), String> + Send + 'static,
 ) {
-    let Ok(file) = Table::try_from(value) else { return };
+    let Ok(file) = Table::try_from(value) else {
+        return;
+    };
     let take = move |table: Table| {
-        let value: T =
-            Value::Table(table).try_into().map_err(|e: toml::de::Error| e.message().to_string())?;
+        let value: T = Value::Table(table)
+            .try_into()
+            .map_err(|e: toml::de::Error| e.message().to_string())?;
         take(&value)?;
         Table::try_from(&value).map_err(|error| error.to_string())
     };
     let mut sections = sections();
     sections.retain(|known| known.name != name);
     let first = file.clone();
-    sections.push(Section { name, keys, first, counts: file.clone(), file, take: Box::new(take) });
+    sections.push(Section {
+        name,
+        keys,
+        first,
+        counts: file.clone(),
+        file,
+        take: Box::new(take),
+    });
 }
 
 /// Overrides a setting on behalf of operator `by`, until the process exits or reloads its configuration file.
 pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
     let refused = |reason: String| RpcError::new(ErrorCode::BadRequest, reason);
     if value.len() > MAX_VALUE_BYTES {
-        return Err(refused(format!("a value must not exceed {MAX_VALUE_BYTES} bytes")));
+        return Err(refused(format!(
+            "a value must not exceed {MAX_VALUE_BYTES} bytes"
+        )));
     }
     let mut sections = sections();
     let Some(section) = sections.iter_mut().find(|section| section.has(key)) else {
@@ -114,13 +129,17 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
 /// Applies the live settings of a reloaded configuration file, replacing any operator overrides.
 pub(crate) fn apply_reloaded_file(file: &Table) {
     for section in sections().iter_mut() {
-        let Some(Value::Table(new)) = file.get(section.name) else { continue };
+        let Some(Value::Table(new)) = file.get(section.name) else {
+            continue;
+        };
         section.file = new.clone();
         let changed: Vec<&str> = section.unlike(new).collect();
         if changed.is_empty() {
             continue;
         }
-        let values = changed.iter().filter_map(|key| Some((key.to_string(), new.get(*key)?.clone())));
+        let values = changed
+            .iter()
+            .filter_map(|key| Some((key.to_string(), new.get(*key)?.clone())));
         match section.set(values) {
             Ok(()) => {
                 tracing::info!(
@@ -147,18 +166,31 @@ pub(crate) fn is_live(key: &str) -> bool {
 
 /// Returns the number of settings whose current value differs from the configuration file.
 pub fn changed() -> u32 {
-    sections().iter().map(|section| section.unlike(&section.file).count() as u32).sum()
+    sections()
+        .iter()
+        .map(|section| section.unlike(&section.file).count() as u32)
+        .sum()
 }
 
 /// Formats one line for each setting that differs from its value at startup or from the configuration file.
 pub(crate) fn changed_setting_lines() -> String {
     let of = |section: &Section| -> String {
         let by_hand: Vec<&str> = section.unlike(&section.file).collect();
-        let reloaded = section.unlike(&section.first).filter(|key| !by_hand.contains(key));
-        let value = |key: &str| section.counts.get(key).map(Value::to_string).unwrap_or_default();
+        let reloaded = section
+            .unlike(&section.first)
+            .filter(|key| !by_hand.contains(key));
+        let value = |key: &str| {
+            section
+                .counts
+                .get(key)
+                .map(Value::to_string)
+                .unwrap_or_default()
+        };
         let line = |key, origin| format!("{}.{key} = {}{origin}\n", section.name, value(key));
         let reloaded = reloaded.map(|key| line(key, " # changed since startup"));
-        reloaded.chain(by_hand.iter().map(|key| line(key, BY_HAND))).collect()
+        reloaded
+            .chain(by_hand.iter().map(|key| line(key, BY_HAND)))
+            .collect()
     };
     sections().iter().map(of).collect()
 }
@@ -181,7 +213,11 @@ mod tests {
 
     impl Default for Sample {
         fn default() -> Self {
-            Self { depth: 1, name: "a".into(), fixed: 5 }
+            Self {
+                depth: 1,
+                name: "a".into(),
+                fixed: 5,
+            }
         }
     }
 
@@ -189,29 +225,66 @@ mod tests {
     fn an_operator_changes_a_setting_and_the_file_takes_it_back() {
         let taken = Arc::new(Mutex::new(Sample::default()));
         let seen = taken.clone();
-        offer("sample", &["depth", "name"], &Sample::default(), move |new: &Sample| {
-            if new.depth > 9 {
-                return Err("too deep".into());
-            }
-            *seen.lock().unwrap() = new.clone();
-            Ok(())
-        });
+        offer(
+            "sample",
+            &["depth", "name"],
+            &Sample::default(),
+            move |new: &Sample| {
+                if new.depth > 9 {
+                    return Err("too deep".into());
+                }
+                *seen.lock().unwrap() = new.clone();
+                Ok(())
+            },
+        );
         assert_eq!(changed(), 0);
         change("sample.depth", "7", "admin a").unwrap();
         change("sample.name", "b c", "admin a").unwrap();
-        assert_eq!(*taken.lock().unwrap(), Sample { depth: 7, name: "b c".into(), fixed: 5 });
+        assert_eq!(
+            *taken.lock().unwrap(),
+            Sample {
+                depth: 7,
+                name: "b c".into(),
+                fixed: 5
+            }
+        );
         assert_eq!(changed(), 2);
         assert!(changed_setting_lines().contains("sample.depth = 7 # by hand\n"));
 
         let refused = |key, value| change(key, value, "admin a").unwrap_err();
         assert!(refused("sample.depth", "10").reason.contains("too deep"));
-        assert!(refused("sample.depth", "many").reason.contains("sample.depth"));
-        assert!(refused("sample.fixed", "6").hint.contains("sample.depth, sample.name"));
-        assert_eq!(taken.lock().unwrap().depth, 7, "what is refused changes nothing");
+        assert!(
+            refused("sample.depth", "many")
+                .reason
+                .contains("sample.depth")
+        );
+        assert!(
+            refused("sample.fixed", "6")
+                .hint
+                .contains("sample.depth, sample.name")
+        );
+        assert_eq!(
+            taken.lock().unwrap().depth,
+            7,
+            "what is refused changes nothing"
+        );
 
-        let file = Table::try_from(Sample { name: "d".into(), ..Sample::default() }).unwrap();
-        apply_reloaded_file(&Table::from_iter([("sample".to_string(), Value::Table(file))]));
-        assert_eq!(*taken.lock().unwrap(), Sample { name: "d".into(), ..Sample::default() });
+        let file = Table::try_from(Sample {
+            name: "d".into(),
+            ..Sample::default()
+        })
+        .unwrap();
+        apply_reloaded_file(&Table::from_iter([(
+            "sample".to_string(),
+            Value::Table(file),
+        )]));
+        assert_eq!(
+            *taken.lock().unwrap(),
+            Sample {
+                name: "d".into(),
+                ..Sample::default()
+            }
+        );
         assert_eq!(changed(), 0);
     }
 }

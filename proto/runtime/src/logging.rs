@@ -37,14 +37,18 @@ pub struct LogConfig {
 /// Validates the filter during deserialization, so that the error includes its line number.
 fn checked_filter<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
-    EnvFilter::try_new(&text)
-        .map_err(|error| D::Error::custom(format!("{text:?} is not a valid log filter: {error}")))?;
+    EnvFilter::try_new(&text).map_err(|error| {
+        D::Error::custom(format!("{text:?} is not a valid log filter: {error}"))
+    })?;
     Ok(text)
 }
 
 impl Default for LogConfig {
     fn default() -> Self {
-        Self { format: LogFormat::default(), filter: "info,openraft=warn,lsm_tree=warn,s3s=off".into() }
+        Self {
+            format: LogFormat::default(),
+            filter: "info,openraft=warn,lsm_tree=warn,s3s=off".into(),
+        }
     }
 }
 
@@ -70,27 +74,45 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         .or_else(|_| EnvFilter::try_new(&config.filter))
         .unwrap_or_else(|_| EnvFilter::new("info"));
     let (filter, handle) = reload::Layer::new(filter);
-    let json = JsonLines { role: role.to_string(), node: name.to_string() };
+    let json = JsonLines {
+        role: role.to_string(),
+        node: name.to_string(),
+    };
     let json = (config.format == LogFormat::Json).then_some(json);
     let filter = filter.and(Repeats::new(json.clone()));
-    let lines = fmt::layer().with_writer(KeptLog::new()).with_ansi(std::io::stderr().is_terminal());
+    let lines = fmt::layer()
+        .with_writer(KeptLog::new())
+        .with_ansi(std::io::stderr().is_terminal());
     let lines = match json {
         None => lines.boxed(),
         Some(json) => lines.event_format(json).boxed(),
     };
     let spans = wmall_traces::layer(name, traces);
-    let started = registry().with(lines.with_filter(filter)).with(spans).try_init();
+    let started = registry()
+        .with(lines.with_filter(filter))
+        .with(spans)
+        .try_init();
     if started.is_ok() {
         // Cannot fail: `try_init` succeeds only once.
         let _ = FILTER.set(handle);
         // The environment variable overrides the file, and an operator's runtime change overrides both.
         let (file, over) = (config.filter.clone(), std::env::var(VARIABLE).ok());
-        live::offer("log", &["filter"], config, move |new: &LogConfig| match &over {
-            Some(over) if new.filter == file => set_filter(over),
-            _ => set_filter(&new.filter),
-        });
+        live::offer(
+            "log",
+            &["filter"],
+            config,
+            move |new: &LogConfig| match &over {
+                Some(over) if new.filter == file => set_filter(over),
+                _ => set_filter(&new.filter),
+            },
+        );
         if let Some(traces) = traces {
-            live::offer("traces", &["collector", "share"], traces, wmall_traces::collect);
+            live::offer(
+                "traces",
+                &["collector", "share"],
+                traces,
+                wmall_traces::collect,
+            );
         }
     }
 }
@@ -98,6 +120,8 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
 /// Replaces the log filter. The error explains why the filter was not applied.
 fn set_filter(filter: &str) -> Result<(), String> {
     let filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
-    let handle = FILTER.get().ok_or("logging was not initialized by this process")?;
+    let handle = FILTER
+        .get()
+        .ok_or("logging was not initialized by this process")?;
     handle.reload(filter).map_err(|error| error.to_string())
 }

@@ -35,21 +35,38 @@ impl Metrics {
         let metrics = Self::default();
         let name = "wmall_build_info";
         let build = IntGaugeVec::new(
-            Opts::new(name, "Always 1. The labels give the role and version of the process."),
+            Opts::new(
+                name,
+                "Always 1. The labels give the role and version of the process.",
+            ),
             &["role", "version"],
         );
         let build = metrics.add(name, build)?;
-        build.with_label_values(&[role, env!("CARGO_PKG_VERSION")]).set(1);
-        let Release { oldest_level, newest_level, .. } = Release::own();
+        build
+            .with_label_values(&[role, env!("CARGO_PKG_VERSION")])
+            .set(1);
+        let Release {
+            oldest_level,
+            newest_level,
+            ..
+        } = Release::own();
         let help = "Oldest and newest feature level that this build supports.";
-        let levels = metrics.gauges("wmall_known_feature_level", help, "end", &["oldest", "newest"])?;
+        let levels = metrics.gauges(
+            "wmall_known_feature_level",
+            help,
+            "end",
+            &["oldest", "newest"],
+        )?;
         set(&levels.with_label_values(&["oldest"]), oldest_level.into());
         set(&levels.with_label_values(&["newest"]), newest_level.into());
         metrics.add(timed_disk::NAME, timed_disk::times())?;
         metrics.add(timed_disk::ERRORS, timed_disk::errors())?;
         let process = ProcessCollector::for_self();
         let added = metrics.registry.register(Box::new(process));
-        added.map_err(|source| MetricsError { name: "process_…".into(), source })?;
+        added.map_err(|source| MetricsError {
+            name: "process_…".into(),
+            source,
+        })?;
         Ok(metrics)
     }
 
@@ -63,8 +80,15 @@ impl Metrics {
         name: &str,
         made: prometheus::Result<C>,
     ) -> Result<C, MetricsError> {
-        let added = made.and_then(|made| self.registry.register(Box::new(made.clone())).map(|()| made));
-        added.map_err(|source| MetricsError { name: name.into(), source })
+        let added = made.and_then(|made| {
+            self.registry
+                .register(Box::new(made.clone()))
+                .map(|()| made)
+        });
+        added.map_err(|source| MetricsError {
+            name: name.into(),
+            source,
+        })
     }
 
     /// Registers a counter without labels.
@@ -140,12 +164,22 @@ impl Metrics {
 
     /// Registers integer gauges whose labels name parts of the cluster. Those parts come and go, so reset the
     /// gauges before setting them.
-    pub fn named(&self, name: &str, help: &str, labels: &[&str]) -> Result<IntGaugeVec, MetricsError> {
+    pub fn named(
+        &self,
+        name: &str,
+        help: &str,
+        labels: &[&str],
+    ) -> Result<IntGaugeVec, MetricsError> {
         self.add(name, IntGaugeVec::new(Opts::new(name, help), labels))
     }
 
     /// Like [`Self::named`], for floating-point gauges such as ratios or seconds.
-    pub fn named_ratios(&self, name: &str, help: &str, labels: &[&str]) -> Result<GaugeVec, MetricsError> {
+    pub fn named_ratios(
+        &self,
+        name: &str,
+        help: &str,
+        labels: &[&str],
+    ) -> Result<GaugeVec, MetricsError> {
         self.add(name, GaugeVec::new(Opts::new(name, help), labels))
     }
 
@@ -177,7 +211,12 @@ impl Metrics {
             &["call", "outcome"],
         );
         let total = self.add(name, total)?;
-        let seconds = self.times("wmall_call_seconds", "Time from request to response.", "call", kinds)?;
+        let seconds = self.times(
+            "wmall_call_seconds",
+            "Time from request to response.",
+            "call",
+            kinds,
+        )?;
         for kind in kinds {
             total.with_label_values(&[kind, "ok"]);
             total.with_label_values(&[kind, "error"]);
@@ -206,8 +245,10 @@ impl ServerMetrics {
         let buffers = "Size in bytes of the smaller of the UDP socket's send and receive buffers, as granted by the \
              kernel.";
         Ok(Self {
-            certificate: metrics
-                .ratio("wmall_certificate_seconds", "Seconds until the process's certificate expires.")?,
+            certificate: metrics.ratio(
+                "wmall_certificate_seconds",
+                "Seconds until the process's certificate expires.",
+            )?,
             buffers: metrics.gauge("wmall_udp_buffer_bytes", buffers)?,
             taken: metrics.named(
                 "wmall_queue",
@@ -230,7 +271,8 @@ impl ServerMetrics {
         buffer_bytes: u64,
         queues: impl IntoIterator<Item = (&'static str, u64, u64)>,
     ) {
-        self.certificate.set(certificate.map_or(f64::INFINITY, |left| left.as_secs_f64()));
+        self.certificate
+            .set(certificate.map_or(f64::INFINITY, |left| left.as_secs_f64()));
         set(&self.buffers, buffer_bytes);
         for (name, taken, bound) in queues {
             set(&self.taken.with_label_values(&[name]), taken);
@@ -249,7 +291,9 @@ pub struct CallMetrics {
 impl CallMetrics {
     /// Records a completed call that began at `started`.
     pub fn record(&self, kind: &str, ok: bool, started: Instant) {
-        self.total.with_label_values(&[kind, if ok { "ok" } else { "error" }]).inc();
+        self.total
+            .with_label_values(&[kind, if ok { "ok" } else { "error" }])
+            .inc();
         let histogram: Histogram = self.seconds.with_label_values(&[kind]);
         histogram.observe(started.elapsed().as_secs_f64());
     }

@@ -49,14 +49,24 @@ pub struct OpsConfig {
 impl OpsConfig {
     /// Returns a configuration for unauthenticated plain HTTP on `listen`.
     pub fn at(listen: SocketAddr) -> Self {
-        Self { listen, tls: None, token: None }
+        Self {
+            listen,
+            tls: None,
+            token: None,
+        }
     }
 
     /// Checks that the TLS files load and that the token file exists. The error explains why the endpoint
     /// would not start.
     pub fn check_files(&self) -> Result<(), String> {
-        self.tls.clone().map(Tls::new).transpose().map_err(|why| format!("`ops.tls`: {why}"))?;
-        let Some(token) = &self.token else { return Ok(()) };
+        self.tls
+            .clone()
+            .map(Tls::new)
+            .transpose()
+            .map_err(|why| format!("`ops.tls`: {why}"))?;
+        let Some(token) = &self.token else {
+            return Ok(());
+        };
         std::fs::metadata(token)
             .map(drop)
             .map_err(|error| format!("`ops.token`: {}: {error}", token.display()))
@@ -65,7 +75,9 @@ impl OpsConfig {
     /// Resolves relative paths against the directory of the configuration file `file`.
     pub fn beside(&mut self, file: &Path) {
         self.tls.iter_mut().for_each(|tls| tls.beside(file));
-        self.token.iter_mut().for_each(|token| crate::config::beside(file, token));
+        self.token
+            .iter_mut()
+            .for_each(|token| crate::config::beside(file, token));
     }
 }
 
@@ -117,14 +129,26 @@ pub struct Telemetry {
 impl Telemetry {
     /// Creates the telemetry for a role and its metrics.
     pub fn new(ops: impl Ops, metrics: Metrics) -> Arc<Self> {
-        Arc::new(Self { ops: Arc::new(ops), metrics, gathering: Mutex::default() })
+        Arc::new(Self {
+            ops: Arc::new(ops),
+            metrics,
+            gathering: Mutex::default(),
+        })
     }
 
     /// Refreshes all metrics and returns them in the Prometheus text format.
     pub fn metrics_text(&self) -> Result<String, prometheus::Error> {
-        let _one = self.gathering.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self
+            .gathering
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let more = self.ops.refresh().map(Metrics::gather);
-        let all: Vec<_> = self.metrics.gather().into_iter().chain(more.into_iter().flatten()).collect();
+        let all: Vec<_> = self
+            .metrics
+            .gather()
+            .into_iter()
+            .chain(more.into_iter().flatten())
+            .collect();
         TextEncoder::new().encode_to_string(&all)
     }
 
@@ -137,13 +161,23 @@ impl Telemetry {
     ) -> Result<(), OpsError> {
         let Some(config) = config else { return Ok(()) };
         let address = config.listen;
-        serve(config, self, shutdown).await.map_err(|source| OpsError { address, source })
+        serve(config, self, shutdown)
+            .await
+            .map_err(|source| OpsError { address, source })
     }
 }
 
-async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown) -> std::io::Result<()> {
-    let listener =
-        Bounded::bind(config.listen, config.tls.as_ref(), (CONNECTIONS, MAX_CONNECTION_AGE)).await?;
+async fn serve(
+    config: OpsConfig,
+    telemetry: Arc<Telemetry>,
+    shutdown: Shutdown,
+) -> std::io::Result<()> {
+    let listener = Bounded::bind(
+        config.listen,
+        config.tls.as_ref(),
+        (CONNECTIONS, MAX_CONNECTION_AGE),
+    )
+    .await?;
     // Fail at startup if the token file is missing, since every later request would be rejected.
     config.token.as_ref().map(std::fs::metadata).transpose()?;
     let token = Arc::new(config.token);
@@ -158,7 +192,10 @@ async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown)
         .with_state(telemetry);
     tokio::spawn(async move {
         let stop = async move { shutdown.requested().await };
-        if let Err(error) = axum::serve(listener, app).with_graceful_shutdown(stop).await {
+        if let Err(error) = axum::serve(listener, app)
+            .with_graceful_shutdown(stop)
+            .await
+        {
             tracing::warn!(%error, "the operations endpoint stopped");
         }
     });
@@ -166,11 +203,21 @@ async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown)
 }
 
 /// Rejects requests that lack the configured token. All requests pass if no token is configured.
-async fn admit(State(token): State<Arc<Option<PathBuf>>>, request: Request, next: Next) -> Response {
+async fn admit(
+    State(token): State<Arc<Option<PathBuf>>>,
+    request: Request,
+    next: Next,
+) -> Response {
     if let Some(path) = &*token {
-        let shown = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let shown = shown.and_then(|value| value.strip_prefix("Bearer ")).map(str::trim);
-        let known = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default()).unwrap_or_default();
+        let shown = request
+            .headers()
+            .get(header::AUTHORIZATION)
+            .and_then(|value| value.to_str().ok());
+        let shown = shown
+            .and_then(|value| value.strip_prefix("Bearer "))
+            .map(str::trim);
+        let known = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default())
+            .unwrap_or_default();
         let known = known.lines().next().unwrap_or_default().trim();
         // Compare hashes, so that timing does not reveal how much of a token is correct.
         let hash = |text: &str| xxhash_rust::xxh3::xxh3_128(text.as_bytes());
@@ -188,27 +235,37 @@ async fn admit(State(token): State<Arc<Option<PathBuf>>>, request: Request, next
 async fn readyz(State(telemetry): State<Arc<Telemetry>>) -> Response {
     match telemetry.ops.readiness() {
         Readiness::Ready | Readiness::Degraded(_) => "ready\n".into_response(),
-        Readiness::NotReady(why) => {
-            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response()
-        }
+        Readiness::NotReady(why) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("not ready: {why}\n"),
+        )
+            .into_response(),
     }
 }
 
 async fn healthz(State(telemetry): State<Arc<Telemetry>>, RawQuery(query): RawQuery) -> Response {
-    if let Some(nodes) = query.as_deref().and_then(|query| query.strip_prefix("stop=")) {
+    if let Some(nodes) = query
+        .as_deref()
+        .and_then(|query| query.strip_prefix("stop="))
+    {
         return match telemetry.ops.may_stop(nodes) {
             Some(Ok(())) => "ok to stop\n".into_response(),
             Some(Err(why)) => (StatusCode::PRECONDITION_FAILED, format!("{why}\n")).into_response(),
-            None => (StatusCode::MISDIRECTED_REQUEST, "send this request to the metadata leader\n")
+            None => (
+                StatusCode::MISDIRECTED_REQUEST,
+                "send this request to the metadata leader\n",
+            )
                 .into_response(),
         };
     }
     match telemetry.ops.readiness() {
         Readiness::Ready => "ok\n".into_response(),
         Readiness::Degraded(why) => format!("degraded: {why}\n").into_response(),
-        Readiness::NotReady(why) => {
-            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response()
-        }
+        Readiness::NotReady(why) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("not ready: {why}\n"),
+        )
+            .into_response(),
     }
 }
 

@@ -44,9 +44,16 @@ impl PortBlock {
             return None;
         }
         // Another user's file can be locked read-only. If there can be no lock file, proceed without a lock.
-        let made = File::options().create(true).truncate(false).write(true).open(&path);
+        let made = File::options()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(&path);
         let lock = made.or_else(|_| File::open(&path)).ok();
-        if matches!(lock.as_ref().map(File::try_lock), Some(Err(TryLockError::WouldBlock))) {
+        if matches!(
+            lock.as_ref().map(File::try_lock),
+            Some(Err(TryLockError::WouldBlock))
+        ) {
             return None;
         }
         let next = FIRST + number * PORTS_PER_BLOCK;
@@ -58,7 +65,12 @@ impl PortBlock {
             // This fails on another user's file, which then keeps the time of that user's reservation.
             let _ = file.set_modified(SystemTime::now());
         }
-        Some(Self { number, next, end: next + PORTS_PER_BLOCK, _lock: lock })
+        Some(Self {
+            number,
+            next,
+            end: next + PORTS_PER_BLOCK,
+            _lock: lock,
+        })
     }
 
     /// Reserves a block that this process does not hold yet.
@@ -68,7 +80,9 @@ impl PortBlock {
         let all = (0..PORT_BLOCKS).map(|n| (first + n * 101) % PORT_BLOCKS);
         let all = all.filter(|number| kept.iter().all(|place| place.number != *number));
         let any = |rest| all.clone().find_map(|number| Self::keep(number, rest));
-        any(BLOCK_COOLDOWN).or_else(|| any(Duration::ZERO)).ok_or_else(|| io::ErrorKind::AddrInUse.into())
+        any(BLOCK_COOLDOWN)
+            .or_else(|| any(Duration::ZERO))
+            .ok_or_else(|| io::ErrorKind::AddrInUse.into())
     }
 }
 
@@ -93,7 +107,10 @@ pub struct Ports {
 impl Ports {
     /// Creates an allocator for `ip`, which must be an address of this machine.
     pub fn new(ip: IpAddr) -> Self {
-        Self { ip, held: Vec::new() }
+        Self {
+            ip,
+            held: Vec::new(),
+        }
     }
 
     /// Returns an address whose port is free for both UDP and TCP.
@@ -135,7 +152,13 @@ mod tests {
         for _ in 0..4 {
             all.push(PortBlock::find(&all).unwrap());
         }
-        assert_eq!(all.iter().map(|place| place.next).collect::<BTreeSet<u16>>().len(), 4);
+        assert_eq!(
+            all.iter()
+                .map(|place| place.next)
+                .collect::<BTreeSet<u16>>()
+                .len(),
+            4
+        );
     }
 
     #[test]

@@ -35,8 +35,12 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             live::apply_reloaded_file(&new);
             let new = flat(&new);
             // A live setting keeps its value if its section is deleted.
-            let is_applied = |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
-            for key in changes(&taken, &new).into_iter().filter(|key| !is_applied(key)) {
+            let is_applied =
+                |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
+            for key in changes(&taken, &new)
+                .into_iter()
+                .filter(|key| !is_applied(key))
+            {
                 tracing::warn!(
                     name: "this_setting_has_changed_and_counts_from_the_next_start_on",
                     key,
@@ -55,9 +59,14 @@ type Flat = Vec<(String, String)>;
 /// Returns the keys that were changed, added or removed.
 fn changes(old: &Flat, new: &Flat) -> Vec<String> {
     let only = |one: &Flat, other: &Flat| -> Vec<String> {
-        one.iter().filter(|pair| !other.contains(pair)).map(|(key, _)| key.clone()).collect()
+        one.iter()
+            .filter(|pair| !other.contains(pair))
+            .map(|(key, _)| key.clone())
+            .collect()
     };
-    BTreeSet::from_iter(only(old, new).into_iter().chain(only(new, old))).into_iter().collect()
+    BTreeSet::from_iter(only(old, new).into_iter().chain(only(new, old)))
+        .into_iter()
+        .collect()
 }
 
 #[cfg(test)]
@@ -66,10 +75,16 @@ mod tests {
 
     #[test]
     fn changes_lists_added_modified_and_removed_keys() {
-        let flat =
-            |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
-        let (old, new): (Flat, Flat) =
-            (flat(&[("a", "1"), ("b", "2"), ("c", "3")]), flat(&[("a", "1"), ("b", "4"), ("d", "5")]));
+        let flat = |pairs: &[(&str, &str)]| {
+            pairs
+                .iter()
+                .map(|(k, v)| (k.to_string(), v.to_string()))
+                .collect()
+        };
+        let (old, new): (Flat, Flat) = (
+            flat(&[("a", "1"), ("b", "2"), ("c", "3")]),
+            flat(&[("a", "1"), ("b", "4"), ("d", "5")]),
+        );
         assert_eq!(changes(&old, &new), ["b", "c", "d"]);
     }
 }

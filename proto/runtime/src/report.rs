@@ -32,7 +32,12 @@ pub fn keep_settings(settings: &[Setting]) {
 
 /// Returns the tail of the log.
 fn log() -> String {
-    LOG.lock().unwrap_or_else(PoisonError::into_inner).0.iter().map(String::as_str).collect()
+    LOG.lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .0
+        .iter()
+        .map(String::as_str)
+        .collect()
 }
 
 /// Builds the diagnostic report of this process, with current metrics.
@@ -40,7 +45,9 @@ pub fn report(telemetry: &Telemetry) -> ProcessReport {
     ProcessReport {
         settings: SETTINGS.get().cloned().unwrap_or_default() + &live::changed_setting_lines(),
         // A bundle without metrics is better than no bundle.
-        metrics: telemetry.metrics_text().unwrap_or_else(|error| format!("# {error}\n")),
+        metrics: telemetry
+            .metrics_text()
+            .unwrap_or_else(|error| format!("# {error}\n")),
         log: log() + &wmall_traces::stacks() + &threads(),
     }
 }
@@ -49,13 +56,26 @@ pub fn report(telemetry: &Telemetry) -> ProcessReport {
 /// shows where a process hangs.
 fn threads() -> String {
     let mut lines = String::from("--- threads: state, wait channel, user + system CPU ticks\n");
-    for thread in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
+    for thread in std::fs::read_dir("/proc/self/task")
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
         let read = |name| std::fs::read_to_string(thread.path().join(name)).unwrap_or_default();
         let (name, stat, place) = (read("comm"), read("stat"), read("wchan"));
         // The thread name before these fields may contain spaces.
-        let rest: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
+        let rest: Vec<&str> = stat
+            .rsplit(')')
+            .next()
+            .unwrap_or_default()
+            .split_whitespace()
+            .collect();
         let [state, user, system] = [0, 11, 12].map(|at| rest.get(at).copied().unwrap_or("?"));
-        let place = if matches!(place.as_str(), "" | "0") { "-" } else { &place };
+        let place = if matches!(place.as_str(), "" | "0") {
+            "-"
+        } else {
+            &place
+        };
         lines += &format!("{}: {state}, {place}, {user} + {system}\n", name.trim());
     }
     lines
@@ -85,14 +105,18 @@ impl KeptLog {
 /// Whether stderr is connected to journald: see `systemd.exec(5)`.
 static TO_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
     let stream = std::env::var("JOURNAL_STREAM").unwrap_or_default();
-    let stderr = io::stderr().as_fd().try_clone_to_owned().and_then(|fd| File::from(fd).metadata());
+    let stderr = io::stderr()
+        .as_fd()
+        .try_clone_to_owned()
+        .and_then(|fd| File::from(fd).metadata());
     stderr.is_ok_and(|file| stream == format!("{}:{}", file.dev(), file.ino()))
 });
 
 impl Write for KeptLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut kept = LOG.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.0.push_back(String::from_utf8_lossy(bytes).into_owned());
+        kept.0
+            .push_back(String::from_utf8_lossy(bytes).into_owned());
         kept.1 += bytes.len();
         while kept.1 > MAX_LOG_BYTES
             && let Some(oldest) = kept.0.pop_front()
@@ -130,7 +154,10 @@ mod tests {
 
     #[test]
     fn threads_are_listed() {
-        let waits = std::thread::Builder::new().name("a b) c".into()).spawn(std::thread::park).unwrap();
+        let waits = std::thread::Builder::new()
+            .name("a b) c".into())
+            .spawn(std::thread::park)
+            .unwrap();
         let is_there = || threads().contains("a b) c: S, ");
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while !is_there() {
@@ -144,7 +171,9 @@ mod tests {
     fn the_end_of_the_log_is_kept_within_its_bound() {
         let line = "x".repeat(MAX_LOG_BYTES / 4) + "\n";
         for number in 0..9 {
-            KeptLog::new().write_all(format!("{number}{line}").as_bytes()).unwrap();
+            KeptLog::new()
+                .write_all(format!("{number}{line}").as_bytes())
+                .unwrap();
         }
         let log = log();
         assert!(log.len() <= MAX_LOG_BYTES && log.contains("\n8x") && !log.contains("\n4x"));

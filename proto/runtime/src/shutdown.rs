@@ -47,7 +47,10 @@ impl Shutdown {
 
     /// Requests shutdown on SIGTERM or SIGINT.
     pub fn on_signals(&self) -> std::io::Result<()> {
-        let (mut term, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        let (mut term, mut interrupt) = (
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::interrupt())?,
+        );
         let token = self.clone();
         tokio::spawn(async move {
             tokio::select! {

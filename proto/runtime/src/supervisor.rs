@@ -37,7 +37,9 @@ pub fn stopping() {
 /// restarted.
 pub fn alive() {
     // Poisoning is harmless: a panic cannot leave the timestamp inconsistent.
-    let mut fed = FED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let mut fed = FED
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
     if fed.is_none_or(|at| at.elapsed() >= PACE) {
         *fed = Some(Instant::now());
         say(NotifyState::Watchdog);

@@ -13,8 +13,9 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterV
 use wmall_journal::{Disk, DiskFile};
 
 /// Bucket bounds of latency histograms, in seconds: 100 µs to 10 s.
-pub(crate) const SECONDS: &[f64] =
-    &[1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 2.5e-2, 5e-2, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+pub(crate) const SECONDS: &[f64] = &[
+    1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 2.5e-2, 5e-2, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
+];
 
 /// Metric name of the latency histograms.
 pub(crate) const NAME: &str = "wmall_disk_seconds";
@@ -26,20 +27,29 @@ static TIMES: LazyLock<prometheus::Result<HistogramVec>> = LazyLock::new(|| {
 
 /// Returns the latency histograms, for registration.
 pub(crate) fn times() -> prometheus::Result<HistogramVec> {
-    TIMES.as_ref().map(Clone::clone).map_err(|error| prometheus::Error::Msg(error.to_string()))
+    TIMES
+        .as_ref()
+        .map(Clone::clone)
+        .map_err(|error| prometheus::Error::Msg(error.to_string()))
 }
 
 /// Metric name of the error counters.
 pub(crate) const ERRORS: &str = "wmall_disk_errors_total";
 
 static FAILED: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
-    let options = Opts::new(ERRORS, "Number of failed journal reads, writes and syncs, by disk.");
+    let options = Opts::new(
+        ERRORS,
+        "Number of failed journal reads, writes and syncs, by disk.",
+    );
     IntCounterVec::new(options, &["disk", "operation"])
 });
 
 /// Returns the error counters, for registration.
 pub(crate) fn errors() -> prometheus::Result<IntCounterVec> {
-    FAILED.as_ref().map(Clone::clone).map_err(|error| prometheus::Error::Msg(error.to_string()))
+    FAILED
+        .as_ref()
+        .map(Clone::clone)
+        .map_err(|error| prometheus::Error::Msg(error.to_string()))
 }
 
 /// Metrics for one kind of operation on one disk.
@@ -86,13 +96,23 @@ impl TimedDisk {
                     errors: errors.with_label_values(&labels),
                 }
             };
-            Times { read: of("read"), write: of("write"), sync: of("sync") }
+            Times {
+                read: of("read"),
+                write: of("write"),
+                sync: of("sync"),
+            }
         });
-        Self { disk: Arc::new(disk), times }
+        Self {
+            disk: Arc::new(disk),
+            times,
+        }
     }
 
     fn file(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        Arc::new(TimedFile { file, times: self.times.clone() })
+        Arc::new(TimedFile {
+            file,
+            times: self.times.clone(),
+        })
     }
 }
 
@@ -129,19 +149,27 @@ struct TimedFile {
 
 impl DiskFile for TimedFile {
     fn write_at(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.write), || self.file.write_at(parts, offset))
+        timed(self.times.as_ref().map(|times| &times.write), || {
+            self.file.write_at(parts, offset)
+        })
     }
 
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.write), || self.file.write_past_cache(parts, offset))
+        timed(self.times.as_ref().map(|times| &times.write), || {
+            self.file.write_past_cache(parts, offset)
+        })
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.read), || self.file.read_at(buffer, offset))
+        timed(self.times.as_ref().map(|times| &times.read), || {
+            self.file.read_at(buffer, offset)
+        })
     }
 
     fn read_vec(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        timed(self.times.as_ref().map(|times| &times.read), || self.file.read_vec(offset, length))
+        timed(self.times.as_ref().map(|times| &times.read), || {
+            self.file.read_vec(offset, length)
+        })
     }
 
     /// Not timed: a read from the page cache does not reach the disk.
@@ -154,11 +182,15 @@ impl DiskFile for TimedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.sync), || self.file.sync_data())
+        timed(self.times.as_ref().map(|times| &times.sync), || {
+            self.file.sync_data()
+        })
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.sync), || self.file.sync_all())
+        timed(self.times.as_ref().map(|times| &times.sync), || {
+            self.file.sync_all()
+        })
     }
 
     fn size(&self) -> io::Result<u64> {
@@ -177,12 +209,23 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let disk = TimedDisk::new(RealDisk::open(folder.path()).unwrap(), "timed");
         let file = disk.create("log", 4096).unwrap();
-        file.write_at(&[Bytes::from_static(b"one"), Bytes::from_static(b"two")], 8).unwrap();
+        file.write_at(&[Bytes::from_static(b"one"), Bytes::from_static(b"two")], 8)
+            .unwrap();
         file.sync_data().unwrap();
         assert_eq!(disk.open("log").unwrap().read_vec(8, 6).unwrap(), b"onetwo");
-        let count = |operation| times().unwrap().with_label_values(&["timed", operation]).get_sample_count();
+        let count = |operation| {
+            times()
+                .unwrap()
+                .with_label_values(&["timed", operation])
+                .get_sample_count()
+        };
         assert_eq!(["read", "write", "sync"].map(count), [1, 1, 1]);
-        let failed = |operation| errors().unwrap().with_label_values(&["timed", operation]).get();
+        let failed = |operation| {
+            errors()
+                .unwrap()
+                .with_label_values(&["timed", operation])
+                .get()
+        };
         assert!(file.read_at(&mut [0; 8], 1 << 40).is_err());
         assert_eq!(["read", "write", "sync"].map(failed), [1, 0, 0]);
     }

@@ -50,7 +50,9 @@ impl TlsFiles {
         let key = key.map_err(|_| at(&self.key, &"no private key in PEM format"))?;
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let server = rustls::ServerConfig::builder_with_provider(provider.clone());
-        let server = server.with_safe_default_protocol_versions().map_err(|e| e.to_string())?;
+        let server = server
+            .with_safe_default_protocol_versions()
+            .map_err(|e| e.to_string())?;
         let server = match &self.callers {
             None => server.with_no_client_auth(),
             Some(authority) => {
@@ -58,12 +60,19 @@ impl TlsFiles {
                 let known = CertificateDer::from_pem_slice(pem(authority)?.as_bytes())
                     .map_err(|e| at(authority, &e))?;
                 roots.add(known).map_err(|e| at(authority, &e))?;
-                let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-                let verifier = verifier.allow_unauthenticated().build().map_err(|e| at(authority, &e))?;
+                let verifier =
+                    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+                let verifier = verifier
+                    .allow_unauthenticated()
+                    .build()
+                    .map_err(|e| at(authority, &e))?;
                 server.with_client_cert_verifier(verifier)
             }
         };
-        let own = certificates.first().map(|own| own.to_vec()).unwrap_or_default();
+        let own = certificates
+            .first()
+            .map(|own| own.to_vec())
+            .unwrap_or_default();
         let server = server.with_single_cert(certificates, key);
         let mut server = server.map_err(|e| at(&self.certificate, &e))?;
         if self.callers.is_some() {
@@ -88,7 +97,13 @@ impl Tls {
     /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
         let (read_at, (acceptor, certificate)) = (modified(&files), files.acceptor()?);
-        Ok(Self { files, read_at, acceptor, certificate, has_invalid_files: false })
+        Ok(Self {
+            files,
+            read_at,
+            acceptor,
+            certificate,
+            has_invalid_files: false,
+        })
     }
 
     /// Returns the acceptor for the next connection, reloading the files if they have changed. If the new
@@ -135,7 +150,11 @@ impl Tls {
 /// Returns the modification times of both files. They are tracked separately, because one file may be
 /// replaced later but carry an older timestamp.
 fn modified(files: &TlsFiles) -> [Option<SystemTime>; 2] {
-    let of = |path: &Path| std::fs::metadata(path).and_then(|meta| meta.modified()).ok();
+    let of = |path: &Path| {
+        std::fs::metadata(path)
+            .and_then(|meta| meta.modified())
+            .ok()
+    };
     [of(&files.certificate), of(&files.key)]
 }
 
@@ -179,7 +198,11 @@ impl AsyncRead for Stream {
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         ready!(self.poll_open(cx))?.poll_write(cx, bytes)
     }
 

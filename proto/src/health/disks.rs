@@ -13,20 +13,36 @@ pub(super) fn disks(
     what: &str,
     of: impl Fn(&NodeStatus, &DiskStatus) -> Option<String>,
 ) -> Option<String> {
-    let all = status.nodes.iter().flat_map(|n| n.disks.iter().map(move |d| (n, d)));
-    let named: Vec<String> =
-        all.filter_map(|(n, d)| Some(format!("{}/{}{}", n.name, d.name, of(n, d)?))).collect();
+    let all = status
+        .nodes
+        .iter()
+        .flat_map(|n| n.disks.iter().map(move |d| (n, d)));
+    let named: Vec<String> = all
+        .filter_map(|(n, d)| Some(format!("{}/{}{}", n.name, d.name, of(n, d)?)))
+        .collect();
     (!named.is_empty()).then(|| format!("{what}: {}", named.join(", ")))
 }
 
 /// Lists the disks that are slow in absolute terms, or compared with at least two other disks. Disks that
 /// have not been busy for ten minutes are left out of the comparison.
 pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
-    let heard = status.nodes.iter().filter(|node| is_responding(node)).flat_map(|node| &node.disks);
-    let mut delays: Vec<u64> = heard.map(|disk| disk.delay_ms).filter(|delay| *delay > 0).collect();
+    let heard = status
+        .nodes
+        .iter()
+        .filter(|node| is_responding(node))
+        .flat_map(|node| &node.disks);
+    let mut delays: Vec<u64> = heard
+        .map(|disk| disk.delay_ms)
+        .filter(|delay| *delay > 0)
+        .collect();
     delays.sort_unstable();
-    let median = delays.get(delays.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-    let others = median.saturating_mul(SLOW_DISK_TIMES).max(SLOW_DISK_FLOOR_MS);
+    let median = delays
+        .get(delays.len().saturating_sub(1) / 2)
+        .copied()
+        .unwrap_or_default();
+    let others = median
+        .saturating_mul(SLOW_DISK_TIMES)
+        .max(SLOW_DISK_FLOOR_MS);
     disks(status, "slow disks", |node, disk| {
         let ms = disk.delay_ms;
         match ms {

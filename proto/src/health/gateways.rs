@@ -69,8 +69,15 @@ pub struct GatewayTraffic {
 
 impl GatewayTraffic {
     /// The headings of [`Self::cells`].
-    pub const COLUMNS: [&str; 7] =
-        ["gateway", "state", "requests/min", "failed/min", "throttled/min", "received/min", "sent/min"];
+    pub const COLUMNS: [&str; 7] = [
+        "gateway",
+        "state",
+        "requests/min",
+        "failed/min",
+        "throttled/min",
+        "received/min",
+        "sent/min",
+    ];
 
     /// Returns the gateway's row in a table. `bytes` formats a size.
     pub fn cells(&self, bytes: fn(u64) -> String) -> [String; 7] {
@@ -114,7 +121,9 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         promise: "Every gateway that has not shut down reports to the leader at least every 15 seconds",
         advice: "start the gateway; if it is gone permanently, run `wmall node revoke NAME`",
         broken: |gateway| {
-            gateway.is_down().then(|| format!("has not reported for {}", span(gateway.silent_ms)))
+            gateway
+                .is_down()
+                .then(|| format!("has not reported for {}", span(gateway.silent_ms)))
         },
     },
     GatewayCheck {
@@ -136,15 +145,23 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
             if report.https == Some(Validity::default()) {
                 return Some("cannot load its new HTTPS certificate, and would not restart".into());
             }
-            [("a cluster", Some(report.identity)), ("an HTTPS", report.https)].into_iter().find_map(
-                |(kind, validity)| match validity
+            [
+                ("a cluster", Some(report.identity)),
+                ("an HTTPS", report.https),
+            ]
+            .into_iter()
+            .find_map(|(kind, validity)| {
+                match validity
                     .filter(|validity| validity.left_ms < validity.total_ms / 4)?
                     .left_ms
                 {
                     0 => Some(format!("has {kind} certificate that has expired")),
-                    left_ms => Some(format!("has {kind} certificate that expires in {}", span(left_ms))),
-                },
-            )
+                    left_ms => Some(format!(
+                        "has {kind} certificate that expires in {}",
+                        span(left_ms)
+                    )),
+                }
+            })
         },
     },
 ];
@@ -162,7 +179,12 @@ impl GatewayStatus {
 
 /// Runs all of [`GATEWAY_CHECKS`], and returns a finding for each that fails.
 pub fn gateway_health(gateways: &[GatewayStatus]) -> Vec<Finding> {
-    let finding = |&GatewayCheck { code, advice, broken, .. }: &GatewayCheck| {
+    let finding = |&GatewayCheck {
+                       code,
+                       advice,
+                       broken,
+                       ..
+                   }: &GatewayCheck| {
         let each: Vec<String> = gateways
             .iter()
             .filter_map(|gateway| Some(format!("{} {}", gateway.name, broken(gateway)?)))
@@ -185,26 +207,70 @@ mod tests {
     #[test]
     fn each_check_fails_for_its_own_cause_only() {
         let codes = |silent_ms, report| {
-            let gateways = [GatewayStatus { name: "g".parse().unwrap(), silent_ms, report }];
-            gateway_health(&gateways).iter().map(|finding| finding.code).collect::<Vec<_>>()
+            let gateways = [GatewayStatus {
+                name: "g".parse().unwrap(),
+                silent_ms,
+                report,
+            }];
+            gateway_health(&gateways)
+                .iter()
+                .map(|finding| finding.code)
+                .collect::<Vec<_>>()
         };
-        let (fresh, late) =
-            (Validity { left_ms: 25, total_ms: 100 }, Validity { left_ms: 24, total_ms: 100 });
-        let good = GatewayReport { failed: 0, identity: fresh, https: Some(fresh) };
+        let (fresh, late) = (
+            Validity {
+                left_ms: 25,
+                total_ms: 100,
+            },
+            Validity {
+                left_ms: 24,
+                total_ms: 100,
+            },
+        );
+        let good = GatewayReport {
+            failed: 0,
+            identity: fresh,
+            https: Some(fresh),
+        };
         assert!(codes(DOWN_AFTER_MS, Some(good.clone())).is_empty() && codes(0, None).is_empty());
         let failing = Some(GatewayReport { failed: 1, ..good });
         assert_eq!(codes(0, failing.clone()), ["GATEWAY_FAILING"]);
-        let invalid = GatewayReport { https: Some(Validity::default()), ..GatewayReport::default() };
+        let invalid = GatewayReport {
+            https: Some(Validity::default()),
+            ..GatewayReport::default()
+        };
         assert_eq!(codes(0, Some(invalid)), ["GATEWAY_CERTIFICATE"]);
         assert_eq!(codes(DOWN_AFTER_MS + 1, failing), ["GATEWAYS_DOWN"]);
-        assert_eq!(codes(0, Some(GatewayReport { identity: late, ..good })), ["GATEWAY_CERTIFICATE"]);
-        assert_eq!(codes(0, Some(GatewayReport { https: Some(late), ..good })), ["GATEWAY_CERTIFICATE"]);
+        assert_eq!(
+            codes(
+                0,
+                Some(GatewayReport {
+                    identity: late,
+                    ..good
+                })
+            ),
+            ["GATEWAY_CERTIFICATE"]
+        );
+        assert_eq!(
+            codes(
+                0,
+                Some(GatewayReport {
+                    https: Some(late),
+                    ..good
+                })
+            ),
+            ["GATEWAY_CERTIFICATE"]
+        );
     }
 
     #[test]
     fn the_documentation_has_this_table() {
-        let row = |check: &GatewayCheck| format!("| `{}` | warning | {} |\n", check.code, check.promise);
+        let row =
+            |check: &GatewayCheck| format!("| `{}` | warning | {} |\n", check.code, check.promise);
         let table: String = GATEWAY_CHECKS.iter().map(row).collect();
-        assert!(include_str!("../../../docs/health.md").contains(&table), "docs/health.md lacks:\n\n{table}");
+        assert!(
+            include_str!("../../../docs/health.md").contains(&table),
+            "docs/health.md lacks:\n\n{table}"
+        );
     }
 }

@@ -9,11 +9,18 @@ use crate::release::Release;
 use crate::status::{ClusterStatus, NodeState, NodeStatus, ProcessFacts};
 
 /// Returns the name, release and reported facts of every process that is responding to the leader.
-pub fn heard(status: &ClusterStatus) -> impl Iterator<Item = (&str, Option<&Release>, &ProcessFacts)> {
-    let members = status.members.iter().filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
-    let members = members.filter_map(|m| Some((m.name.as_str(), m.release.as_ref(), m.facts.as_ref()?)));
+pub fn heard(
+    status: &ClusterStatus,
+) -> impl Iterator<Item = (&str, Option<&Release>, &ProcessFacts)> {
+    let members = status
+        .members
+        .iter()
+        .filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
+    let members =
+        members.filter_map(|m| Some((m.name.as_str(), m.release.as_ref(), m.facts.as_ref()?)));
     let nodes = status.nodes.iter().filter(|n| n.state == NodeState::Up);
-    let nodes = nodes.filter_map(|n| Some((n.name.as_str(), n.release.as_ref(), n.facts.as_ref()?)));
+    let nodes =
+        nodes.filter_map(|n| Some((n.name.as_str(), n.release.as_ref(), n.facts.as_ref()?)));
     members.chain(nodes)
 }
 
@@ -26,8 +33,9 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     }
     if releases.len() > 1 {
         let processes = |count: u64| if count == 1 { "process" } else { "processes" };
-        let each =
-            releases.iter().map(|(version, count)| format!("{count} {} on {version}", processes(*count)));
+        let each = releases
+            .iter()
+            .map(|(version, count)| format!("{count} {} on {version}", processes(*count)));
         let each: Vec<String> = each.collect();
         return Some(format!("mixed releases are running: {}", each.join(", ")));
     }
@@ -44,8 +52,9 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
 pub(super) fn certificates_expiring(status: &ClusterStatus) -> Option<String> {
     let late = |facts: &ProcessFacts| facts.certificate_ms < facts.certificate_life_ms / 4;
     let late = heard(status).filter(|(_, _, facts)| late(facts));
-    let named: Vec<String> =
-        late.map(|(name, _, facts)| format!("{name} expires in {}", span(facts.certificate_ms))).collect();
+    let named: Vec<String> = late
+        .map(|(name, _, facts)| format!("{name} expires in {}", span(facts.certificate_ms)))
+        .collect();
     (!named.is_empty()).then(|| format!("certificates were not renewed: {}", named.join(", ")))
 }
 
@@ -53,25 +62,46 @@ pub(super) fn certificates_expiring(status: &ClusterStatus) -> Option<String> {
 pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
     let is_local = |address: &Address| matches!(address.host(), Host::Ip(ip) if ip.is_loopback());
     let small = |facts: &Option<ProcessFacts>| facts.is_some_and(|facts| facts.small_buffers);
-    let is_remote = |text: &str| text.parse::<Address>().is_ok_and(|address| !is_local(&address));
-    let members = status.members.iter().filter(|m| small(&m.facts) && is_remote(&m.address));
-    let nodes = status.nodes.iter().filter(|n| small(&n.facts) && !is_local(&n.address));
-    let named: Vec<&str> = members.map(|m| m.name.as_str()).chain(nodes.map(|n| n.name.as_str())).collect();
+    let is_remote = |text: &str| {
+        text.parse::<Address>()
+            .is_ok_and(|address| !is_local(&address))
+    };
+    let members = status
+        .members
+        .iter()
+        .filter(|m| small(&m.facts) && is_remote(&m.address));
+    let nodes = status
+        .nodes
+        .iter()
+        .filter(|n| small(&n.facts) && !is_local(&n.address));
+    let named: Vec<&str> = members
+        .map(|m| m.name.as_str())
+        .chain(nodes.map(|n| n.name.as_str()))
+        .collect();
     (!named.is_empty()).then(|| format!("UDP buffers are too small on: {}", named.join(", ")))
 }
 
 pub(super) fn settings_changed(status: &ClusterStatus) -> Option<String> {
     let changed = heard(status).filter(|(_, _, facts)| facts.changed_settings > 0);
-    let named: Vec<String> =
-        changed.map(|(name, _, facts)| format!("{} on {name}", facts.changed_settings)).collect();
-    (!named.is_empty())
-        .then(|| format!("settings that differ from the configuration file: {}", named.join(", ")))
+    let named: Vec<String> = changed
+        .map(|(name, _, facts)| format!("{} on {name}", facts.changed_settings))
+        .collect();
+    (!named.is_empty()).then(|| {
+        format!(
+            "settings that differ from the configuration file: {}",
+            named.join(", ")
+        )
+    })
 }
 
 pub(super) fn nodes_flapping(status: &ClusterStatus) -> Option<String> {
     let flaps = |node: &&NodeStatus| node.returns >= FLAPPING_RETURNS;
     let of = |node: &NodeStatus| format!("{} ({} times)", node.name, node.returns);
     let named: Vec<String> = status.nodes.iter().filter(flaps).map(of).collect();
-    (!named.is_empty())
-        .then(|| format!("nodes that repeatedly became unresponsive in the last hour: {}", named.join(", ")))
+    (!named.is_empty()).then(|| {
+        format!(
+            "nodes that repeatedly became unresponsive in the last hour: {}",
+            named.join(", ")
+        )
+    })
 }

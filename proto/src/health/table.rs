@@ -9,8 +9,8 @@ use super::processes::{
 use super::space::{backup_low, capacity_after_loss, layout_waiting, metadata_full, metadata_low};
 use super::spans::{signed, span};
 use super::{
-    BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity, UNREACHABLE_CALLS,
-    WRITES_WAIT_MS,
+    BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity,
+    UNREACHABLE_CALLS, WRITES_WAIT_MS,
 };
 use crate::capacity::{CapacityLevel, CapacityReport};
 use crate::clock::{CLOCK_SLACK_MS, UPLOAD_SKEW_MS};
@@ -29,8 +29,12 @@ pub const TABLE: &[Promise] = &[
         advice: "bring back any missing disks and do not wipe them; otherwise upload the affected files again \
              from another copy",
         broken: |s| {
-            (s.chunks.lost > 0)
-                .then(|| format!("{} chunks are lost: too few of their pieces remain", s.chunks.lost))
+            (s.chunks.lost > 0).then(|| {
+                format!(
+                    "{} chunks are lost: too few of their pieces remain",
+                    s.chunks.lost
+                )
+            })
         },
     },
     Promise {
@@ -41,7 +45,8 @@ pub const TABLE: &[Promise] = &[
         advice: "start the nodes that `wmall node ls` shows as down or suspect",
         broken: |s| {
             let count = s.chunks.unavailable;
-            (count > 0).then(|| format!("{count} chunks cannot be read until their disks come back"))
+            (count > 0)
+                .then(|| format!("{count} chunks cannot be read until their disks come back"))
         },
     },
     Promise {
@@ -51,8 +56,12 @@ pub const TABLE: &[Promise] = &[
         known_by: "a chunk has only the minimum number of pieces needed to read it",
         advice: "start any nodes that are down; do not stop or wipe anything until repairs finish",
         broken: |s| {
-            (s.chunks.danger > 0)
-                .then(|| format!("{} chunks may be lost if one more disk fails", s.chunks.danger))
+            (s.chunks.danger > 0).then(|| {
+                format!(
+                    "{} chunks may be lost if one more disk fails",
+                    s.chunks.danger
+                )
+            })
         },
     },
     Promise {
@@ -63,7 +72,8 @@ pub const TABLE: &[Promise] = &[
              unresponsive nodes",
         advice: "start any nodes that are down, or wait for repairs; follow them with `wmall events`",
         broken: |s| {
-            (s.chunks.warning > 0).then(|| format!("{} chunks have reduced redundancy", s.chunks.warning))
+            (s.chunks.warning > 0)
+                .then(|| format!("{} chunks have reduced redundancy", s.chunks.warning))
         },
     },
     Promise {
@@ -93,7 +103,10 @@ pub const TABLE: &[Promise] = &[
              before it starts",
         broken: |s| {
             let waiting = s.writes.waiting_ms.filter(|ms| *ms > WRITES_WAIT_MS)?;
-            Some(format!("commits have been blocked for {} after a metadata restore", span(waiting)))
+            Some(format!(
+                "commits have been blocked for {} after a metadata restore",
+                span(waiting)
+            ))
         },
     },
     Promise {
@@ -140,7 +153,11 @@ pub const TABLE: &[Promise] = &[
         known_by: "a heartbeat reports a failed write or index, or the node started without the disk",
         advice: "check that the disks are mounted, and replace them if they are broken; their data is rebuilt \
              on other disks",
-        broken: |s| disks(s, "failed disks", |n, d| (is_responding(n) && d.failed).then(String::new)),
+        broken: |s| {
+            disks(s, "failed disks", |n, d| {
+                (is_responding(n) && d.failed).then(String::new)
+            })
+        },
     },
     Promise {
         code: "DISKS_READ_ONLY",
@@ -150,8 +167,11 @@ pub const TABLE: &[Promise] = &[
         advice: "delete data, or add disks or nodes; run `df` on the node to see whether other files fill the \
              file system",
         broken: |s| {
-            let refuses = |n: &NodeStatus, d: &DiskStatus| is_responding(n) && !d.writable && !d.failed;
-            disks(s, "disks that are full and reject writes", |n, d| refuses(n, d).then(String::new))
+            let refuses =
+                |n: &NodeStatus, d: &DiskStatus| is_responding(n) && !d.writable && !d.failed;
+            disks(s, "disks that are full and reject writes", |n, d| {
+                refuses(n, d).then(String::new)
+            })
         },
     },
     Promise {
@@ -173,9 +193,11 @@ pub const TABLE: &[Promise] = &[
         advice: "check the disk and the node's log; once fixed, run `wmall disk release NODE/DISK`, otherwise \
              drain the disk",
         broken: |s| {
-            disks(s, "disks quarantined for failing storage challenges", |_, d| {
-                d.quarantined.then(String::new)
-            })
+            disks(
+                s,
+                "disks quarantined for failing storage challenges",
+                |_, d| d.quarantined.then(String::new),
+            )
         },
     },
     Promise {
@@ -186,9 +208,12 @@ pub const TABLE: &[Promise] = &[
         advice: "check with `iostat -x 1` whether the disk is busy or slow, or raise `scrub_pass` in \
              data-node.toml",
         broken: |s| {
-            let late =
-                |d: &DiskStatus| (d.scrub_late_ms > 0).then(|| format!(" by {}", span(d.scrub_late_ms)));
-            disks(s, "scrubs are overdue", |n, d| if is_responding(n) { late(d) } else { None })
+            let late = |d: &DiskStatus| {
+                (d.scrub_late_ms > 0).then(|| format!(" by {}", span(d.scrub_late_ms)))
+            };
+            disks(s, "scrubs are overdue", |n, d| {
+                if is_responding(n) { late(d) } else { None }
+            })
         },
     },
     Promise {
@@ -235,7 +260,8 @@ pub const TABLE: &[Promise] = &[
         known_by: "a metadata restore suspended deletion, and no operator has allowed it again",
         advice: "check the data and any chain's archive, then run `wmall meta allow-deletion`",
         broken: |s| {
-            s.deletion_held.then(|| "deletion is suspended because the metadata was restored".to_string())
+            s.deletion_held
+                .then(|| "deletion is suspended because the metadata was restored".to_string())
         },
     },
     Promise {
@@ -260,7 +286,14 @@ pub const TABLE: &[Promise] = &[
         promise: "Cluster fullness (completeness ratio) is below 0.90, so all writes are accepted",
         known_by: "bytes required at full redundancy, divided by usable capacity",
         advice: "writes are being rejected: start any nodes that are down, delete data, or add disks or nodes",
-        broken: |s| fullness(s, |l| matches!(l, CapacityLevel::WritesStopped | CapacityLevel::LedgerStopped)),
+        broken: |s| {
+            fullness(s, |l| {
+                matches!(
+                    l,
+                    CapacityLevel::WritesStopped | CapacityLevel::LedgerStopped
+                )
+            })
+        },
     },
     Promise {
         code: "CAPACITY_SOON",
@@ -301,7 +334,9 @@ pub const TABLE: &[Promise] = &[
              them",
         broken: |s| {
             members(s, "metadata nodes lagging behind the leader", |m| {
-                m.behind.filter(|n| *n > MEMBER_BEHIND).map(|n| format!(" by {n} entries"))
+                m.behind
+                    .filter(|n| *n > MEMBER_BEHIND)
+                    .map(|n| format!(" by {n} entries"))
             })
         },
     },
@@ -315,7 +350,11 @@ pub const TABLE: &[Promise] = &[
              `wmall meta snapshot ls`",
         broken: |s| {
             members(s, "metadata backups are failing", |m| {
-                m.backup.as_ref()?.failed.as_ref().map(|why| format!(": {}", why.trim_end_matches('.')))
+                m.backup
+                    .as_ref()?
+                    .failed
+                    .as_ref()
+                    .map(|why| format!(": {}", why.trim_end_matches('.')))
             })
         },
     },
@@ -326,8 +365,9 @@ pub const TABLE: &[Promise] = &[
         known_by: "the timestamp in the name of each metadata node's newest backup file",
         advice: "read the logs of these metadata nodes, and check whether the backup directory is slow or hung",
         broken: |s| {
-            let old =
-                |b: &crate::status::BackupStatus| b.age_ms > b.every_ms.saturating_mul(BACKUP_INTERVALS);
+            let old = |b: &crate::status::BackupStatus| {
+                b.age_ms > b.every_ms.saturating_mul(BACKUP_INTERVALS)
+            };
             members(s, "no recent metadata backup", |m| {
                 let backup = m.backup.as_ref().filter(|b| old(b))?;
                 Some(format!(" for {}", span(backup.age_ms)))
@@ -343,7 +383,11 @@ pub const TABLE: &[Promise] = &[
              the disk",
         broken: |s| {
             members(s, "damaged metadata backups", |m| {
-                m.backup.as_ref()?.damaged.as_ref().map(|why| format!(": {why}"))
+                m.backup
+                    .as_ref()?
+                    .damaged
+                    .as_ref()
+                    .map(|why| format!(": {why}"))
             })
         },
     },
@@ -428,7 +472,10 @@ pub const TABLE: &[Promise] = &[
 ];
 
 fn names<'a>(nodes: impl Iterator<Item = &'a NodeStatus>) -> String {
-    nodes.map(|n| n.name.as_str()).collect::<Vec<_>>().join(", ")
+    nodes
+        .map(|n| n.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Returns `what` followed by the metadata nodes for which `of` returns a detail, or `None` if there are
@@ -438,15 +485,28 @@ fn members(
     what: &str,
     of: impl Fn(&MemberStatus) -> Option<String>,
 ) -> Option<String> {
-    let named: Vec<String> =
-        status.members.iter().filter_map(|m| Some(format!("{}{}", m.name, of(m)?))).collect();
+    let named: Vec<String> = status
+        .members
+        .iter()
+        .filter_map(|m| Some(format!("{}{}", m.name, of(m)?)))
+        .collect();
     (!named.is_empty()).then(|| format!("{what}: {}", named.join("; ")))
 }
 
 fn writes_refused(status: &ClusterStatus) -> Option<String> {
-    let of = |p: &RefusingPool| format!("{} of {} placement groups of pool {}", p.refusing, p.groups, p.pool);
+    let of = |p: &RefusingPool| {
+        format!(
+            "{} of {} placement groups of pool {}",
+            p.refusing, p.groups, p.pool
+        )
+    };
     let pools: Vec<String> = status.writes.refusing.iter().map(of).collect();
-    let told = || format!("writes fail in {}: too few disks are writable", pools.join(", "));
+    let told = || {
+        format!(
+            "writes fail in {}: too few disks are writable",
+            pools.join(", ")
+        )
+    };
     (!pools.is_empty()).then(told)
 }
 
@@ -469,15 +529,29 @@ fn nodes_down(status: &ClusterStatus) -> Option<String> {
     let is_down = |n: &&NodeStatus| n.state != NodeState::Up && n.maintenance_until_ms.is_none();
     let count = status.nodes.iter().filter(is_down).count();
     let down = names(status.nodes.iter().filter(is_down));
-    (count > 0).then(|| format!("{count} of {} data nodes are not responding: {down}", status.nodes.len()))
+    (count > 0).then(|| {
+        format!(
+            "{count} of {} data nodes are not responding: {down}",
+            status.nodes.len()
+        )
+    })
 }
 
 fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
-    let is_cut_off = |n: &&NodeStatus| n.state == NodeState::Up && n.failed_calls >= UNREACHABLE_CALLS;
-    let of = |n: &NodeStatus| format!("{} at {} ({} calls failed)", n.name, n.address, n.failed_calls);
+    let is_cut_off =
+        |n: &&NodeStatus| n.state == NodeState::Up && n.failed_calls >= UNREACHABLE_CALLS;
+    let of = |n: &NodeStatus| {
+        format!(
+            "{} at {} ({} calls failed)",
+            n.name, n.address, n.failed_calls
+        )
+    };
     let nodes: Vec<String> = status.nodes.iter().filter(is_cut_off).map(of).collect();
     (!nodes.is_empty()).then(|| {
-        format!("nodes that send heartbeats but are unreachable from the leader: {}", nodes.join(", "))
+        format!(
+            "nodes that send heartbeats but are unreachable from the leader: {}",
+            nodes.join(", ")
+        )
     })
 }
 
@@ -489,7 +563,10 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
                 c.name, c.address
             )
         }
-        None => format!("a second process named {} was replaced by the one at {}", c.name, c.address),
+        None => format!(
+            "a second process named {} was replaced by the one at {}",
+            c.name, c.address
+        ),
     };
     let clones: Vec<String> = status.clones.iter().map(of).collect();
     (!clones.is_empty()).then(|| clones.join("; "))
@@ -501,28 +578,44 @@ fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Optio
             "the available nodes cannot hold the pools' redundancy schemes".to_string()
         }
         _ => {
-            format!("cluster fullness (completeness ratio) is {:.2}", status.capacity.ratio_ppm as f64 / 1e6)
+            format!(
+                "cluster fullness (completeness ratio) is {:.2}",
+                status.capacity.ratio_ppm as f64 / 1e6
+            )
         }
     };
     at(status.capacity.level).then(told)
 }
 
 fn capacity_soon(status: &ClusterStatus) -> Option<String> {
-    let left = status.forecast.as_ref().and_then(|f| f.alarm_in_ms(status.now_ms))? / 86_400_000;
+    let left = status
+        .forecast
+        .as_ref()
+        .and_then(|f| f.alarm_in_ms(status.now_ms))?
+        / 86_400_000;
     let is_near = left < SOON_DAYS && status.capacity.level == CapacityLevel::Safe;
     is_near.then(|| format!("cluster fullness (completeness ratio) may reach 0.70 in {left} days"))
 }
 
 fn clock_skew(status: &ClusterStatus) -> Option<String> {
-    let off = status.clocks.iter().filter(|c| c.off_ms.unsigned_abs() > CLOCK_SLACK_MS);
-    let mut clocks: Vec<String> = off.map(|c| format!("{} by {}", c.name, signed(c.off_ms))).collect();
+    let off = status
+        .clocks
+        .iter()
+        .filter(|c| c.off_ms.unsigned_abs() > CLOCK_SLACK_MS);
+    let mut clocks: Vec<String> = off
+        .map(|c| format!("{} by {}", c.name, signed(c.off_ms)))
+        .collect();
     if status.clock_behind_ms > UPLOAD_SKEW_MS {
         let behind = span(status.clock_behind_ms);
-        clocks.push(format!("the cluster clock by -{behind} (it catches up by one second per second)"));
+        clocks.push(format!(
+            "the cluster clock by -{behind} (it catches up by one second per second)"
+        ));
     }
     if status.clock_ahead_ms > UPLOAD_SKEW_MS {
         let ahead = span(status.clock_ahead_ms);
-        clocks.push(format!("the cluster clock by +{ahead} (it is paused until the nodes' clocks catch up)"));
+        clocks.push(format!(
+            "the cluster clock by +{ahead} (it is paused until the nodes' clocks catch up)"
+        ));
     }
     (!clocks.is_empty()).then(|| format!("clocks are off: {}", clocks.join("; ")))
 }

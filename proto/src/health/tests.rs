@@ -11,14 +11,21 @@ use crate::status::{
 use crate::volume::{VolumeRoom, VolumeStatus, VolumeUse};
 
 const NOW: u64 = 1_700_000_000_000;
-const FACTS: ProcessFacts =
-    ProcessFacts { certificate_ms: 250, certificate_life_ms: 1000, small_buffers: true, changed_settings: 0 };
+const FACTS: ProcessFacts = ProcessFacts {
+    certificate_ms: 250,
+    certificate_life_ms: 1000,
+    small_buffers: true,
+    changed_settings: 0,
+};
 
 fn fine() -> ClusterStatus {
     ClusterStatus {
         cluster: "c".into(),
         feature_level: Release::own().newest_level,
-        chunks: GradeCounts { stable: 10, ..GradeCounts::default() },
+        chunks: GradeCounts {
+            stable: 10,
+            ..GradeCounts::default()
+        },
         files: 1,
         chunk_bytes: 1,
         redundant_bytes: 3,
@@ -34,8 +41,14 @@ fn fine() -> ClusterStatus {
         },
         now_ms: NOW,
         clocks: vec![clock(10_000), clock(-10_000)],
-        writes: WriteStatus { fenced_before_ms: NOW, ..WriteStatus::default() },
-        members: vec![member("metadata-1", 0), member("metadata-2", MEMBER_SILENT_MS)],
+        writes: WriteStatus {
+            fenced_before_ms: NOW,
+            ..WriteStatus::default()
+        },
+        members: vec![
+            member("metadata-1", 0),
+            member("metadata-2", MEMBER_SILENT_MS),
+        ],
         nodes: vec![node("data-1", 7001), node("data-2", 7002)],
         index: 1,
         ..ClusterStatus::default()
@@ -43,7 +56,12 @@ fn fine() -> ClusterStatus {
 }
 
 fn member(name: &str, silent_ms: u64) -> MemberStatus {
-    let backup = BackupStatus { every_ms: 1000, age_ms: 2000, failed: None, damaged: None };
+    let backup = BackupStatus {
+        every_ms: 1000,
+        age_ms: 2000,
+        failed: None,
+        damaged: None,
+    };
     MemberStatus {
         id: 1,
         name: name.into(),
@@ -98,15 +116,34 @@ fn node(name: &str, port: u16) -> NodeStatus {
 }
 
 fn clock(off_ms: i64) -> ClockStatus {
-    ClockStatus { name: "data-1".parse().unwrap(), off_ms }
+    ClockStatus {
+        name: "data-1".parse().unwrap(),
+        off_ms,
+    }
 }
 
 fn forecast(days: u64) -> Forecast {
     let at = Some(NOW + days * 86_400_000);
-    let crossing = Crossing { ratio_ppm: CapacityLevel::WARNING_PPM, reached: false, p50_ms: at, p90_ms: at };
-    let peers = PeerAdvice { peer_bytes: 1, now: None, in_90_days: None };
+    let crossing = Crossing {
+        ratio_ppm: CapacityLevel::WARNING_PPM,
+        reached: false,
+        p50_ms: at,
+        p90_ms: at,
+    };
+    let peers = PeerAdvice {
+        peer_bytes: 1,
+        now: None,
+        in_90_days: None,
+    };
     let (crossings, growth) = (vec![crossing], 1);
-    Forecast { samples: 2, span_ms: 1, growth_per_day: growth, growth_per_day_p90: growth, crossings, peers }
+    Forecast {
+        samples: 2,
+        span_ms: 1,
+        growth_per_day: growth,
+        growth_per_day_p90: growth,
+        crossings,
+        peers,
+    }
 }
 
 fn backup(status: &mut ClusterStatus) -> &mut BackupStatus {
@@ -115,26 +152,49 @@ fn backup(status: &mut ClusterStatus) -> &mut BackupStatus {
 
 /// Returns a volume with 40 MiB free and a minimum of 256 MiB.
 fn low(holds: VolumeUse) -> VolumeStatus {
-    let room = VolumeRoom { free_bytes: 40 << 20, bound_bytes: 256 << 20 };
-    VolumeStatus { member: "metadata-2".into(), holds, room }
+    let room = VolumeRoom {
+        free_bytes: 40 << 20,
+        bound_bytes: 256 << 20,
+    };
+    VolumeStatus {
+        member: "metadata-2".into(),
+        holds,
+        room,
+    }
 }
 
 type Break = fn(&mut ClusterStatus);
 
 /// For each check: its code, a change that makes it fail, and the expected finding text.
 const BROKEN: &[(&str, Break, &str)] = &[
-    ("CHUNKS_LOST", |s| s.chunks.lost = 1, "1 chunks are lost: too few of their pieces remain"),
+    (
+        "CHUNKS_LOST",
+        |s| s.chunks.lost = 1,
+        "1 chunks are lost: too few of their pieces remain",
+    ),
     (
         "CHUNKS_UNAVAILABLE",
         |s| s.chunks.unavailable = 2,
         "2 chunks cannot be read until their disks come back",
     ),
-    ("CHUNKS_IN_DANGER", |s| s.chunks.danger = 3, "3 chunks may be lost if one more disk fails"),
-    ("CHUNKS_DEGRADED", |s| s.chunks.warning = 4, "4 chunks have reduced redundancy"),
+    (
+        "CHUNKS_IN_DANGER",
+        |s| s.chunks.danger = 3,
+        "3 chunks may be lost if one more disk fails",
+    ),
+    (
+        "CHUNKS_DEGRADED",
+        |s| s.chunks.warning = 4,
+        "4 chunks have reduced redundancy",
+    ),
     (
         "WRITES_REFUSED",
         |s| {
-            let refusing = |pool: &str| RefusingPool { pool: pool.parse().unwrap(), refusing: 3, groups: 64 };
+            let refusing = |pool: &str| RefusingPool {
+                pool: pool.parse().unwrap(),
+                refusing: 3,
+                groups: 64,
+            };
             s.writes.refusing = vec![refusing("a"), refusing("b")];
         },
         "writes fail in 3 of 64 placement groups of pool a, 3 of 64 placement groups of pool b: too few disks are writable",
@@ -159,7 +219,11 @@ const BROKEN: &[(&str, Break, &str)] = &[
         |s| s.nodes[0].maintenance_until_ms = Some(NOW + 1),
         "nodes in maintenance: data-1",
     ),
-    ("NODES_DOWN", |s| s.nodes[1].state = NodeState::Suspect, "1 of 2 data nodes are not responding: data-2"),
+    (
+        "NODES_DOWN",
+        |s| s.nodes[1].state = NodeState::Suspect,
+        "1 of 2 data nodes are not responding: data-2",
+    ),
     (
         "NODE_UNREACHABLE",
         |s| s.nodes[1].failed_calls = UNREACHABLE_CALLS,
@@ -183,7 +247,10 @@ const BROKEN: &[(&str, Break, &str)] = &[
     (
         "VERSION_SKEW",
         |s| s.nodes[0].release.as_mut().unwrap().version = "0.0.9".into(),
-        concat!("mixed releases are running: 1 process on 0.0.9, 3 processes on ", env!("CARGO_PKG_VERSION")),
+        concat!(
+            "mixed releases are running: 1 process on 0.0.9, 3 processes on ",
+            env!("CARGO_PKG_VERSION")
+        ),
     ),
     (
         "VERSION_SKEW",
@@ -205,13 +272,21 @@ const BROKEN: &[(&str, Break, &str)] = &[
         |s| s.nodes[1].facts.as_mut().unwrap().changed_settings = 2,
         "settings that differ from the configuration file: 2 on data-2",
     ),
-    ("DISKS_FAILED", |s| s.nodes[0].disks[0].failed = true, "failed disks: data-1/disk-1"),
+    (
+        "DISKS_FAILED",
+        |s| s.nodes[0].disks[0].failed = true,
+        "failed disks: data-1/disk-1",
+    ),
     (
         "DISKS_READ_ONLY",
         |s| s.nodes[0].disks[0].writable = false,
         "disks that are full and reject writes: data-1/disk-1",
     ),
-    ("DISK_SLOW", |s| s.nodes[0].disks[0].delay_ms = 20_000, "slow disks: data-1/disk-1 (20000 ms)"),
+    (
+        "DISK_SLOW",
+        |s| s.nodes[0].disks[0].delay_ms = 20_000,
+        "slow disks: data-1/disk-1 (20000 ms)",
+    ),
     (
         "DISKS_QUARANTINED",
         |s| s.nodes[0].disks[0].quarantined = true,
@@ -222,15 +297,34 @@ const BROKEN: &[(&str, Break, &str)] = &[
         |s| {
             let at = |port| ([127, 0, 0, 1], port).into();
             let name = "data-1".parse().unwrap();
-            let clone = CloneStatus { name, address: at(1), refused: Some(at(2)), seen_ms: 0 };
-            s.clones = vec![clone.clone(), CloneStatus { refused: None, ..clone }];
+            let clone = CloneStatus {
+                name,
+                address: at(1),
+                refused: Some(at(2)),
+                seen_ms: 0,
+            };
+            s.clones = vec![
+                clone.clone(),
+                CloneStatus {
+                    refused: None,
+                    ..clone
+                },
+            ];
         },
         "a second process named data-1 at 127.0.0.1:2 was rejected while the node ran at 127.0.0.1:1; a second process named data-1 was replaced by the one at 127.0.0.1:1",
     ),
     ("JOBS_PAUSED", |s| s.jobs_paused = 1, "1 jobs are paused"),
     ("REPAIR_HALTED", |s| s.repair.halted = Some("x".into()), "x"),
-    ("REPAIR_STUCK", |s| s.repair.stuck = 1, "1 slots need to move, but no disk can take them"),
-    ("DELETION_HELD", |s| s.deletion_held = true, "deletion is suspended because the metadata was restored"),
+    (
+        "REPAIR_STUCK",
+        |s| s.repair.stuck = 1,
+        "1 slots need to move, but no disk can take them",
+    ),
+    (
+        "DELETION_HELD",
+        |s| s.deletion_held = true,
+        "deletion is suspended because the metadata was restored",
+    ),
     (
         "CAPACITY_WARNING",
         |s| at(s, CapacityLevel::Warning, 700_000),
@@ -261,7 +355,12 @@ const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "CAPACITY_AFTER_LOSS",
-        |s| s.capacity.without_largest_node = Some(Loss { name: "data-2".into(), ratio_ppm: 900_000 }),
+        |s| {
+            s.capacity.without_largest_node = Some(Loss {
+                name: "data-2".into(),
+                ratio_ppm: 900_000,
+            })
+        },
         "losing data-2 would stop writes: cluster fullness (completeness ratio) would be 0.90",
     ),
     (
@@ -279,7 +378,11 @@ const BROKEN: &[(&str, Break, &str)] = &[
         |s| backup(s).failed = Some("No space left on device (os error 28)".into()),
         "metadata backups are failing: metadata-2: No space left on device (os error 28)",
     ),
-    ("BACKUP_STALE", |s| backup(s).age_ms = 200_000, "no recent metadata backup: metadata-2 for 3 min"),
+    (
+        "BACKUP_STALE",
+        |s| backup(s).age_ms = 200_000,
+        "no recent metadata backup: metadata-2 for 3 min",
+    ),
     (
         "METADATA_FULL",
         |s| s.metadata_full = Some("metadata-1 and metadata-2 have too little room".into()),
@@ -303,8 +406,16 @@ const BROKEN: &[(&str, Break, &str)] = &[
         },
         "layout changes await approval: data-1 requests zone z9; data-1/disk-1 has weight 100 and requests 1000000",
     ),
-    ("CLOCK_SKEW", |s| s.clocks.push(clock(34_560_000_000)), "clocks are off: data-1 by +400 d"),
-    ("CLOCK_SKEW", |s| s.clocks.push(clock(-10_001)), "clocks are off: data-1 by -10 s"),
+    (
+        "CLOCK_SKEW",
+        |s| s.clocks.push(clock(34_560_000_000)),
+        "clocks are off: data-1 by +400 d",
+    ),
+    (
+        "CLOCK_SKEW",
+        |s| s.clocks.push(clock(-10_001)),
+        "clocks are off: data-1 by -10 s",
+    ),
     (
         "CLOCK_SKEW",
         |s| s.clock_behind_ms = 3_600_001,
@@ -318,7 +429,11 @@ const BROKEN: &[(&str, Break, &str)] = &[
 ];
 
 fn at(status: &mut ClusterStatus, level: CapacityLevel, ppm: u64) {
-    (status.capacity.level, status.capacity.ratio_ppm, status.capacity.overall_ppm) = (level, ppm, ppm);
+    (
+        status.capacity.level,
+        status.capacity.ratio_ppm,
+        status.capacity.overall_ppm,
+    ) = (level, ppm, ppm);
 }
 
 #[test]
@@ -329,11 +444,20 @@ fn each_check_reports_its_finding() {
         breaks(&mut status);
         let row = TABLE.iter().find(|row| row.code == *code).unwrap();
         let (severity, advice) = (row.severity, row.advice);
-        let expected = Finding { code, severity, what: what.to_string(), advice, muted: false };
+        let expected = Finding {
+            code,
+            severity,
+            what: what.to_string(),
+            advice,
+            muted: false,
+        };
         assert_eq!(health(&status), [expected]);
     }
     for code in CODES {
-        assert!(BROKEN.iter().any(|(of, _, _)| *of == code), "nothing breaks {code}");
+        assert!(
+            BROKEN.iter().any(|(of, _, _)| *of == code),
+            "nothing breaks {code}"
+        );
     }
 }
 
@@ -342,14 +466,39 @@ fn disk_is_slow_relative_to_the_median() {
     let mut status = fine();
     status.nodes.push(node("data-3", 7003));
     let told = |status: &mut ClusterStatus, delays: [u64; 3]| {
-        status.nodes.iter_mut().zip(delays).for_each(|(node, delay)| node.disks[0].delay_ms = delay);
-        health(status).into_iter().map(|finding| finding.what).collect::<Vec<_>>()
+        status
+            .nodes
+            .iter_mut()
+            .zip(delays)
+            .for_each(|(node, delay)| node.disks[0].delay_ms = delay);
+        health(status)
+            .into_iter()
+            .map(|finding| finding.what)
+            .collect::<Vec<_>>()
     };
-    assert_eq!(told(&mut status, [150, 30, 20]), [""; 0], "five times as long");
-    assert_eq!(told(&mut status, [151, 30, 20]), ["slow disks: data-1/disk-1 (151 ms, median 30 ms)"]);
-    assert_eq!(told(&mut status, [100, 1, 1]), [""; 0], "disks of two kinds");
-    assert_eq!(told(&mut status, [101, 1, 1]), ["slow disks: data-1/disk-1 (101 ms, median 1 ms)"]);
-    assert_eq!(told(&mut status, [1999, 0, 1]), [""; 0], "of one nothing is known, and two don't tell");
+    assert_eq!(
+        told(&mut status, [150, 30, 20]),
+        [""; 0],
+        "five times as long"
+    );
+    assert_eq!(
+        told(&mut status, [151, 30, 20]),
+        ["slow disks: data-1/disk-1 (151 ms, median 30 ms)"]
+    );
+    assert_eq!(
+        told(&mut status, [100, 1, 1]),
+        [""; 0],
+        "disks of two kinds"
+    );
+    assert_eq!(
+        told(&mut status, [101, 1, 1]),
+        ["slow disks: data-1/disk-1 (101 ms, median 1 ms)"]
+    );
+    assert_eq!(
+        told(&mut status, [1999, 0, 1]),
+        [""; 0],
+        "of one nothing is known, and two don't tell"
+    );
 }
 
 #[test]
@@ -382,12 +531,24 @@ fn the_worst_comes_first_and_what_is_muted_last() {
     }
     let found = health(&all);
     let rank = |f: &Finding| std::cmp::Reverse(f.severity);
-    assert!(found.len() > 20 && found.is_sorted_by_key(rank), "{found:?}");
+    assert!(
+        found.len() > 20 && found.is_sorted_by_key(rank),
+        "{found:?}"
+    );
     assert_eq!(worst(&found), Some(Severity::Error));
     let errors = found.iter().filter(|f| f.severity == Severity::Error);
-    all.mutes = errors.map(|f| Mute { code: f.code.into(), until_ms: 1 }).collect();
+    all.mutes = errors
+        .map(|f| Mute {
+            code: f.code.into(),
+            until_ms: 1,
+        })
+        .collect();
     let muted = health(&all);
-    assert_eq!((muted.len(), worst(&muted)), (found.len(), Some(Severity::Warning)), "shown, not counted");
+    assert_eq!(
+        (muted.len(), worst(&muted)),
+        (found.len(), Some(Severity::Warning)),
+        "shown, not counted"
+    );
     assert!(!muted[0].muted && muted[found.len() - 1].muted);
 }
 
@@ -395,7 +556,10 @@ fn the_worst_comes_first_and_what_is_muted_last() {
 fn lengths_of_time_are_written_in_one_unit() {
     let spans = [0, 119_999, 120_000, 7_199_999, 7_200_000, 172_800_000].map(span);
     assert_eq!(spans, ["0 s", "119 s", "2 min", "119 min", "2 h", "2 d"]);
-    assert_eq!([-11_000, 300_000, -10_800_000].map(signed), ["-11 s", "+5 min", "-3 h"]);
+    assert_eq!(
+        [-11_000, 300_000, -10_800_000].map(signed),
+        ["-11 s", "+5 min", "-3 h"]
+    );
 }
 
 /// Renders the table as it appears in docs/health.md.
@@ -405,7 +569,13 @@ fn markdown() -> String {
         Severity::Error => "error",
     };
     let row = |row: &Promise| {
-        format!("| `{}` | {} | {} | {} |\n", row.code, severity(row), row.promise, row.known_by)
+        format!(
+            "| `{}` | {} | {} | {} |\n",
+            row.code,
+            severity(row),
+            row.promise,
+            row.known_by
+        )
     };
     let head = "| code | severity | check | how a failure is detected |\n|---|---|---|---|\n";
     head.to_string() + &TABLE.iter().map(row).collect::<String>()
@@ -414,7 +584,10 @@ fn markdown() -> String {
 #[test]
 fn the_documentation_has_the_table_as_it_is() {
     let (told, table) = (include_str!("../../../docs/health.md"), markdown());
-    assert!(told.contains(&table), "docs/health.md is to have this table:\n\n{table}");
+    assert!(
+        told.contains(&table),
+        "docs/health.md is to have this table:\n\n{table}"
+    );
     for bound in [
         ("MEMBER_SILENT_MS", MEMBER_SILENT_MS),
         ("MEMBER_BEHIND", MEMBER_BEHIND),
@@ -427,7 +600,10 @@ fn the_documentation_has_the_table_as_it_is() {
         ("SOON_DAYS", SOON_DAYS),
     ] {
         let line = format!("| `{}` | {} |", bound.0, bound.1);
-        assert!(told.contains(&line), "docs/health.md is to have this line: {line}");
+        assert!(
+            told.contains(&line),
+            "docs/health.md is to have this line: {line}"
+        );
     }
     let codes: std::collections::BTreeSet<_> = CODES.into_iter().collect();
     assert_eq!(codes.len(), CODES.len(), "a code is a row of its own");

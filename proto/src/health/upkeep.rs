@@ -70,10 +70,21 @@ impl Upkeep {
                 muted: false,
             })
         };
-        let stalled = self.stalled.iter().map(|(bucket, why)| format!("bucket {bucket}: {why}"));
-        let behind = self.mirrors.iter().filter(|mirror| self.lag_ms(mirror) > mirror.max_lag_ms);
-        let behind = behind
-            .map(|mirror| format!("the mirror {} is {} behind", mirror.name, span(self.lag_ms(mirror))));
+        let stalled = self
+            .stalled
+            .iter()
+            .map(|(bucket, why)| format!("bucket {bucket}: {why}"));
+        let behind = self
+            .mirrors
+            .iter()
+            .filter(|mirror| self.lag_ms(mirror) > mirror.max_lag_ms);
+        let behind = behind.map(|mirror| {
+            format!(
+                "the mirror {} is {} behind",
+                mirror.name,
+                span(self.lag_ms(mirror))
+            )
+        });
         [
 finding(UPKEEP_CODES[0], "resolve the other findings; the move is retried, and its objects stay where they are", stalled.collect()),
 finding(UPKEEP_CODES[1], "start `wmall mirror`, or read its errors; if it is retired, run `wmall mirror --forget BUCKET`", behind.collect()),

@@ -50,7 +50,12 @@ pub enum Write {
     /// Equivalent to [`MetadataRequest::Store`](super::MetadataRequest::Store).
     Store(RequestId, CommitRequest, (Purpose, Attributes)),
     /// Equivalent to [`MetadataRequest::StoreVersion`](super::MetadataRequest::StoreVersion).
-    StoreVersion(RequestId, CommitRequest, (Purpose, Attributes), Box<Properties>),
+    StoreVersion(
+        RequestId,
+        CommitRequest,
+        (Purpose, Attributes),
+        Box<Properties>,
+    ),
 }
 
 /// The result of a successful [`Write`]. It is not a nested `Response`, so that decoding cannot recurse.

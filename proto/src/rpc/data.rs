@@ -11,7 +11,9 @@ use crate::ids::{ChunkId, DiskId, Incarnation, PoolId, UploadId};
 use crate::receipt::SignedReceipt;
 
 /// Acknowledgement mode: how many pieces must be durable before a write succeeds.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Ack {
     /// Two replicas, or `data + 1` shards, on distinct nodes, and in two zones if the replica set spans two.

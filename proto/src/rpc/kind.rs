@@ -57,7 +57,9 @@ pub enum CallKind {
 impl CallKind {
     /// The call kinds of release 0.2.0. Use [`Self::EVERY`]: this cannot grow, because an array's length is part of its
     /// type.
-    pub const ALL: [Self; 42] = *Self::EVERY.first_chunk().expect("no call kind is ever removed");
+    pub const ALL: [Self; 42] = *Self::EVERY
+        .first_chunk()
+        .expect("no call kind is ever removed");
 
     /// All call kinds. New kinds go at the end.
     pub const EVERY: &[Self] = &[

@@ -19,10 +19,13 @@ pub use data::{
 };
 pub use kind::CallKind;
 pub use node::{
-    DiskHeartbeat, DiskRegistration, Heartbeat, HeartbeatReply, RegisteredDisk, Registration, TopologyReply,
+    DiskHeartbeat, DiskRegistration, Heartbeat, HeartbeatReply, RegisteredDisk, Registration,
+    TopologyReply,
 };
 pub use query::{Query, QueryReply};
-pub use raft::{Acknowledged, KnownCluster, MemberReport, RaftAnswer, RaftCall, RaftRequest, RaftResponse};
+pub use raft::{
+    Acknowledged, KnownCluster, MemberReport, RaftAnswer, RaftCall, RaftRequest, RaftResponse,
+};
 pub use request::{DataRequest, MetadataRequest, Request};
 
 use bincode::{Decode, Encode};
@@ -160,7 +163,10 @@ impl TryFrom<Response> for Written {
             Response::NeedChunks(chunks) => Ok(Self::NeedChunks(chunks)),
             Response::Done => Ok(Self::Done),
             Response::Version(commit, version) => Ok(Self::Version(commit, version)),
-            _ => Err(RpcError::new(ErrorCode::BadRequest, "the request id was used for a different call")),
+            _ => Err(RpcError::new(
+                ErrorCode::BadRequest,
+                "the request id was used for a different call",
+            )),
         }
     }
 }

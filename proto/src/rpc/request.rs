@@ -9,7 +9,8 @@ use bincode::{Decode, Encode};
 use super::batch::{MAX_COMMIT_CHUNKS, Write, check_limit};
 use super::{
     AttestRequest, CallKind, CheckRequest, CommitRequest, DoubtedPiece, Heartbeat, ListRequest,
-    MemberCommand, NameCommand, PutRequest, Query, RaftCall, ReadRequest, Registration, UserCommand,
+    MemberCommand, NameCommand, PutRequest, Query, RaftCall, ReadRequest, Registration,
+    UserCommand,
 };
 use crate::access_key::KeyId;
 use crate::attributes::{Attributes, Purpose};
@@ -23,8 +24,10 @@ use crate::receipt::SignedReceipt;
 use crate::versions::Properties;
 
 /// Range of wire tags for calls to data nodes.
-static DATA_TAGS: AllowedEnumVariants =
-    AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::ReadLeaf as u32 };
+static DATA_TAGS: AllowedEnumVariants = AllowedEnumVariants::Range {
+    min: CallKind::Challenge as u32,
+    max: CallKind::ReadLeaf as u32,
+};
 
 /// Wire tags of the requests that wrap another one.
 const GRANTING: u32 = 128;
@@ -272,12 +275,10 @@ impl Request {
             | Self::Granting(MetadataRequest::WriteBatch(items)) => items.len(),
             Self::Metadata(MetadataRequest::Resolve(items))
             | Self::Granting(MetadataRequest::Resolve(items)) => items.len(),
-            Self::Data(DataRequest::PutBatch(items)) | Self::Granted(_, DataRequest::PutBatch(items)) => {
-                items.len()
-            }
-            Self::Data(DataRequest::ReadBatch(items)) | Self::Granted(_, DataRequest::ReadBatch(items)) => {
-                items.len()
-            }
+            Self::Data(DataRequest::PutBatch(items))
+            | Self::Granted(_, DataRequest::PutBatch(items)) => items.len(),
+            Self::Data(DataRequest::ReadBatch(items))
+            | Self::Granted(_, DataRequest::ReadBatch(items)) => items.len(),
             _ => 1,
         }
     }
@@ -349,7 +350,10 @@ impl Write {
     /// Converts a single call into a batch item. Returns `None` for other calls and for large writes.
     pub fn of(request: &MetadataRequest) -> Option<Self> {
         match request {
-            MetadataRequest::Commit { request, commit: commit @ CommitRequest::File { chunks, .. } } => {
+            MetadataRequest::Commit {
+                request,
+                commit: commit @ CommitRequest::File { chunks, .. },
+            } => {
                 (chunks.len() <= MAX_COMMIT_CHUNKS).then(|| Self::Commit(*request, commit.clone()))
             }
             MetadataRequest::Store {
@@ -364,10 +368,20 @@ impl Write {
                 annotation,
                 properties,
             } => (chunks.len() <= MAX_COMMIT_CHUNKS && properties.tags.is_empty()).then(|| {
-                Self::StoreVersion(*request, commit.clone(), annotation.clone(), properties.clone())
+                Self::StoreVersion(
+                    *request,
+                    commit.clone(),
+                    annotation.clone(),
+                    properties.clone(),
+                )
             }),
-            MetadataRequest::Name { command: NameCommand::Purge { .. }, .. } => None,
-            MetadataRequest::Name { request, command } => Some(Self::Name(*request, command.clone())),
+            MetadataRequest::Name {
+                command: NameCommand::Purge { .. },
+                ..
+            } => None,
+            MetadataRequest::Name { request, command } => {
+                Some(Self::Name(*request, command.clone()))
+            }
             _ => None,
         }
     }
@@ -378,7 +392,9 @@ impl Write {
     ///
     /// Fails with `OutOfBounds` if the write is too large for a batch.
     pub fn into_request(self) -> Result<MetadataRequest, RpcError> {
-        if let Self::Commit(_, commit) | Self::Store(_, commit, _) | Self::StoreVersion(_, commit, ..) = &self
+        if let Self::Commit(_, commit)
+        | Self::Store(_, commit, _)
+        | Self::StoreVersion(_, commit, ..) = &self
         {
             let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
             check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
@@ -387,11 +403,18 @@ impl Write {
             Self::Commit(request, commit) => MetadataRequest::Commit { request, commit },
             Self::Name(request, command) => MetadataRequest::Name { request, command },
             Self::StoreVersion(request, commit, annotation, properties) => {
-                MetadataRequest::StoreVersion { request, commit, annotation, properties }
+                MetadataRequest::StoreVersion {
+                    request,
+                    commit,
+                    annotation,
+                    properties,
+                }
             }
-            Self::Store(request, commit, annotation) => {
-                MetadataRequest::Store { request, commit, annotation }
-            }
+            Self::Store(request, commit, annotation) => MetadataRequest::Store {
+                request,
+                commit,
+                annotation,
+            },
         })
     }
 }
@@ -423,15 +446,21 @@ impl Encode for Request {
 impl<C> Decode<C> for Request {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         // Only peek at the tag, because the chosen enum decodes it again. Both reject a truncated tag.
-        let tag = decoder.reader().peek_read(4).and_then(|bytes| bytes.first_chunk());
+        let tag = decoder
+            .reader()
+            .peek_read(4)
+            .and_then(|bytes| bytes.first_chunk());
         match tag.map_or(0, |tag| u32::from_le_bytes(*tag)) {
-            GRANTING => Decode::decode(decoder).map(|(_, request): (u32, _)| Self::Granting(request)),
+            GRANTING => {
+                Decode::decode(decoder).map(|(_, request): (u32, _)| Self::Granting(request))
+            }
             GRANTED => Decode::decode(decoder)
                 .map(|(_, passes, request): (u32, _, _)| Self::Granted(passes, request)),
-            PROVEN => {
-                Decode::decode(decoder).map(|(_, proof, request): (u32, _, _)| Self::Proven(proof, request))
+            PROVEN => Decode::decode(decoder)
+                .map(|(_, proof, request): (u32, _, _)| Self::Proven(proof, request)),
+            tag if tag >= CallKind::Challenge as u32 => {
+                DataRequest::decode(decoder).map(Self::Data)
             }
-            tag if tag >= CallKind::Challenge as u32 => DataRequest::decode(decoder).map(Self::Data),
             _ => MetadataRequest::decode(decoder).map(Self::Metadata),
         }
     }
@@ -458,7 +487,11 @@ impl Encode for DataRequest {
 impl<C> Decode<C> for DataRequest {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let found = u32::decode(decoder)?;
-        match CallKind::EVERY.iter().copied().find(|kind| *kind as u32 == found) {
+        match CallKind::EVERY
+            .iter()
+            .copied()
+            .find(|kind| *kind as u32 == found)
+        {
             Some(CallKind::Challenge) => Decode::decode(decoder).map(Self::Challenge),
             Some(CallKind::ListPieces) => Decode::decode(decoder).map(Self::ListPieces),
             Some(CallKind::Attest) => Decode::decode(decoder).map(Self::Attest),
@@ -469,7 +502,11 @@ impl<C> Decode<C> for DataRequest {
             Some(CallKind::ReadBatch) => Decode::decode(decoder).map(Self::ReadBatch),
             Some(CallKind::ClaimPiece) => Decode::decode(decoder).map(Self::ClaimPiece),
             Some(CallKind::ReadLeaf) => Decode::decode(decoder).map(Self::ReadLeaf),
-            _ => Err(DecodeError::UnexpectedVariant { type_name: "Request", allowed: &DATA_TAGS, found }),
+            _ => Err(DecodeError::UnexpectedVariant {
+                type_name: "Request",
+                allowed: &DATA_TAGS,
+                found,
+            }),
         }
     }
 }

@@ -24,8 +24,16 @@ impl Carried {
     pub fn by(span: &Span) -> Option<Self> {
         RequestTag::mark_sent();
         let found = sampled(span);
-        let traced = found.map(|f| Self { trace: f.trace_id().to_bytes(), span: f.span_id().to_bytes() });
-        traced.or_else(|| RequestTag::current().map(|id| Self { trace: id.0, span: [0; 8] }))
+        let traced = found.map(|f| Self {
+            trace: f.trace_id().to_bytes(),
+            span: f.span_id().to_bytes(),
+        });
+        traced.or_else(|| {
+            RequestTag::current().map(|id| Self {
+                trace: id.0,
+                span: [0; 8],
+            })
+        })
     }
 
     pub(crate) fn request(self) -> RequestTag {
@@ -55,8 +63,17 @@ impl Carried {
     }
 
     pub(crate) fn continue_in(self, span: &Span) {
-        let (trace, parent) = (TraceId::from_bytes(self.trace), SpanId::from_bytes(self.span));
-        let remote = SpanContext::new(trace, parent, TraceFlags::SAMPLED, true, TraceState::default());
+        let (trace, parent) = (
+            TraceId::from_bytes(self.trace),
+            SpanId::from_bytes(self.span),
+        );
+        let remote = SpanContext::new(
+            trace,
+            parent,
+            TraceFlags::SAMPLED,
+            true,
+            TraceState::default(),
+        );
         // Fails only if this process does not collect spans.
         let _ = span.set_parent(Context::new().with_remote_span_context(remote));
     }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
-use opentelemetry_otlp::{ExporterBuildError, RetryPolicy, SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_otlp::{
+    ExporterBuildError, RetryPolicy, SpanExporter, WithExportConfig, WithHttpConfig,
+};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as Exporter};
@@ -36,11 +38,15 @@ impl HttpClient for Http {
 /// Builds an exporter for the collector at `address` (`http://HOST:PORT`), or for the one in the environment
 /// if `address` is `None`.
 pub(crate) fn collector(address: Option<&str>) -> Result<SpanExporter, ExporterBuildError> {
-    let config = ureq::Agent::config_builder().timeout_global(Some(TIMEOUT)).http_status_as_error(false);
+    let config = ureq::Agent::config_builder()
+        .timeout_global(Some(TIMEOUT))
+        .http_status_as_error(false);
     // Connect to the collector directly, ignoring any proxy in the environment.
     let http = Http(config.proxy(None).build().new_agent());
-    let mut builder =
-        SpanExporter::builder().with_http().with_http_client(http).with_retry_policy(RetryPolicy::disabled());
+    let mut builder = SpanExporter::builder()
+        .with_http()
+        .with_http_client(http)
+        .with_retry_policy(RetryPolicy::disabled());
     if let Some(address) = address {
         builder = builder.with_endpoint(format!("{}{PATH}", address.trim_end_matches('/')));
     }
@@ -55,7 +61,9 @@ pub(crate) fn send_to(collector: Option<SpanExporter>) {
         }
         Arc::new(collector)
     });
-    *CURRENT_EXPORTER.lock().unwrap_or_else(PoisonError::into_inner) = collector;
+    *CURRENT_EXPORTER
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner) = collector;
 }
 
 /// An exporter that forwards spans to the current collector.
@@ -64,7 +72,10 @@ pub(crate) struct ForwardingExporter;
 
 impl Exporter for ForwardingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-        let present = CURRENT_EXPORTER.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let present = CURRENT_EXPORTER
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         match present {
             Some(collector) => collector.export(batch).await,
             None => Ok(()),

@@ -17,13 +17,20 @@ pub struct TracesConfig {
 
 impl Default for TracesConfig {
     fn default() -> Self {
-        Self { collector: String::new(), share: 1.0 }
+        Self {
+            collector: String::new(),
+            share: 1.0,
+        }
     }
 }
 
 fn checked_collector<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
-    if text.is_empty() || text.strip_prefix("http://").is_some_and(|host| !host.is_empty()) {
+    if text.is_empty()
+        || text
+            .strip_prefix("http://")
+            .is_some_and(|host| !host.is_empty())
+    {
         return Ok(text);
     }
     Err(D::Error::custom(format!(
@@ -37,5 +44,7 @@ fn checked_share<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::E
     if (0.0..=1.0).contains(&share) {
         return Ok(share);
     }
-    Err(D::Error::custom(format!("invalid share {share}: expected a number from 0 to 1")))
+    Err(D::Error::custom(format!(
+        "invalid share {share}: expected a number from 0 to 1"
+    )))
 }

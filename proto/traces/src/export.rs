@@ -8,7 +8,9 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::{SpanKind, TraceId, TracerProvider};
 use opentelemetry_otlp::SpanExporter;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::{Config, Sampler, SamplingDecision, SdkTracerProvider, ShouldSample};
+use opentelemetry_sdk::trace::{
+    Config, Sampler, SamplingDecision, SdkTracerProvider, ShouldSample,
+};
 use tracing::Subscriber;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
@@ -19,7 +21,10 @@ use crate::request::RequestTag;
 use crate::{TARGET, TracesConfig};
 
 /// Environment variables that specify the collector. They override the settings.
-const ENDPOINTS: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"];
+const ENDPOINTS: [&str; 2] = [
+    "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+    "OTEL_EXPORTER_OTLP_ENDPOINT",
+];
 /// Environment variable that selects the sampler.
 const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
 /// If this variable is `true`, the tracing layer is not installed, and no collector can be set later.
@@ -50,8 +55,14 @@ pub(crate) fn is_sampled_request(name: &str, request: RequestTag) -> bool {
     }
     let by_share = Sampler::TraceIdRatioBased(f64::from_bits(SHARE.load(Ordering::Relaxed)));
     let sampler = NAMED_SAMPLER.as_deref().unwrap_or(&by_share);
-    let drawn =
-        sampler.should_sample(None, TraceId::from_bytes(request.0), name, &SpanKind::Internal, &[], &[]);
+    let drawn = sampler.should_sample(
+        None,
+        TraceId::from_bytes(request.0),
+        name,
+        &SpanKind::Internal,
+        &[],
+        &[],
+    );
     drawn.decision == SamplingDecision::RecordAndSample
 }
 
@@ -65,7 +76,12 @@ fn has_value(name: &str, expected: &str) -> bool {
 
 /// Returns the variable that names the collector, and its value.
 fn endpoint() -> Option<(&'static str, String)> {
-    ENDPOINTS.iter().find_map(|name| Some((*name, std::env::var(name).ok().filter(|url| !url.is_empty())?)))
+    ENDPOINTS.iter().find_map(|name| {
+        Some((
+            *name,
+            std::env::var(name).ok().filter(|url| !url.is_empty())?,
+        ))
+    })
 }
 
 /// Returns whether the URL requires TLS, which the exporter does not support.
@@ -102,7 +118,9 @@ where
     if !is_set_by_environment() && config.is_none() {
         return None;
     }
-    let service = std::env::var(SERVICE_NAME).ok().filter(|name| !name.is_empty());
+    let service = std::env::var(SERVICE_NAME)
+        .ok()
+        .filter(|name| !name.is_empty());
     let instance = KeyValue::new("service.instance.id", name.to_string());
     let resource = Resource::builder()
         .with_service_name(service.unwrap_or_else(|| "wmall".into()))
@@ -110,8 +128,9 @@ where
         .build();
     // The resource is set only once per process.
     let _ = PROCESS.set(resource.clone());
-    let provider =
-        SdkTracerProvider::builder().with_batch_exporter(ForwardingExporter).with_resource(resource);
+    let provider = SdkTracerProvider::builder()
+        .with_batch_exporter(ForwardingExporter)
+        .with_resource(resource);
     // Sampling has already happened: only sampled requests have spans.
     let provider = provider.with_sampler(Sampler::AlwaysOn);
     let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
@@ -121,7 +140,10 @@ where
         // Logging is not set up yet.
         eprintln!("traces are disabled: {error}");
     }
-    let layer = tracing_opentelemetry::layer().with_tracer(tracer).with_location(false).with_threads(false);
+    let layer = tracing_opentelemetry::layer()
+        .with_tracer(tracer)
+        .with_location(false)
+        .with_threads(false);
     Some(layer.with_filter(Targets::new().with_target(TARGET, tracing::Level::DEBUG)))
 }
 
@@ -131,7 +153,9 @@ fn reason(error: impl std::fmt::Display) -> String {
 
 /// Switches to the given collector, or to none, and sets the sampling fraction.
 fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
-    PROVIDER.get().ok_or("tracing was disabled when this process started")?;
+    PROVIDER
+        .get()
+        .ok_or("tracing was disabled when this process started")?;
     SHARE.store(share.to_bits(), Ordering::Relaxed);
     COLLECTED.store(to.is_some(), Ordering::Relaxed);
     send_to(to);

@@ -32,7 +32,9 @@ struct Step {
 }
 
 fn shard(number: u64) -> MutexGuard<'static, BTreeMap<u64, Step>> {
-    OPEN[number as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
+    OPEN[number as usize % SHARDS]
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Marks a step of the current task as in progress until the frame is dropped.
@@ -50,7 +52,13 @@ impl Frame {
     #[track_caller]
     pub fn with_peer(name: &'static str, peer: &str) -> Self {
         let (task, place) = (tokio::task::try_id(), Location::caller());
-        let step = Step { task, name, peer: peer.into(), place, since: Instant::now() };
+        let step = Step {
+            task,
+            name,
+            peer: peer.into(),
+            place,
+            since: Instant::now(),
+        };
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         shard(number).insert(number, step);
         Self(number)
@@ -65,17 +73,35 @@ impl Drop for Frame {
 
 /// Formats the oldest steps in progress, grouped by task, with each task's outermost step first.
 pub fn stacks() -> String {
-    let open: BTreeMap<u64, Step> = (0..SHARDS as u64).flat_map(|number| shard(number).clone()).collect();
+    let open: BTreeMap<u64, Step> = (0..SHARDS as u64)
+        .flat_map(|number| shard(number).clone())
+        .collect();
     let mut listed: Vec<&Step> = open.values().take(MAX_LISTED).collect();
     listed.sort_by_key(|step| step.task);
-    let mut lines = format!("--- tasks: {} of {} steps in progress\n", listed.len(), open.len());
+    let mut lines = format!(
+        "--- tasks: {} of {} steps in progress\n",
+        listed.len(),
+        open.len()
+    );
     for steps in listed.chunk_by(|one, next| one.task == next.task) {
-        lines += &steps[0].task.map_or_else(|| "main\n".into(), |task| format!("task {task}\n"));
-        for Step { name, peer, place, since, .. } in steps {
+        lines += &steps[0]
+            .task
+            .map_or_else(|| "main\n".into(), |task| format!("task {task}\n"));
+        for Step {
+            name,
+            peer,
+            place,
+            since,
+            ..
+        } in steps
+        {
             let with = if peer.is_empty() { "" } else { " with " };
             let seconds = since.elapsed().as_secs_f64();
-            lines +=
-                &format!("  {name}{with}{peer}, for {seconds:.3} s, at {}:{}\n", place.file(), place.line());
+            lines += &format!(
+                "  {name}{with}{peer}, for {seconds:.3} s, at {}:{}\n",
+                place.file(),
+                place.line()
+            );
         }
     }
     lines
@@ -97,8 +123,19 @@ mod tests {
         });
         has_begun.await.unwrap();
         let text = stacks();
-        let lines: Vec<&str> = text.lines().skip(1).filter_map(|line| line.split(',').next()).collect();
-        assert_eq!(lines, [&format!("task {}", task.id()), "  backfill", "  read_piece with data-2"]);
+        let lines: Vec<&str> = text
+            .lines()
+            .skip(1)
+            .filter_map(|line| line.split(',').next())
+            .collect();
+        assert_eq!(
+            lines,
+            [
+                &format!("task {}", task.id()),
+                "  backfill",
+                "  read_piece with data-2"
+            ]
+        );
         task.abort();
         task.await.unwrap_err();
         assert_eq!(stacks(), "--- tasks: 0 of 0 steps in progress\n");

@@ -40,7 +40,8 @@ const REQUESTS: &str = "wmall::requests";
 /// Starts the single request of a CLI process, and its trace if it is sampled.
 pub fn begin(name: &str) -> Span {
     let request = tracing::error_span!(target: REQUESTS, "command", name);
-    let traced = || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
+    let traced =
+        || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
     let (id, span) = start_request(name, traced);
     id.set_own();
     id.mark(&request);
@@ -51,7 +52,10 @@ pub fn begin(name: &str) -> Span {
 fn start_request(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Option<Span>) {
     let id = RequestTag::new();
     let span = export::is_sampled_request(name, id).then(traced);
-    (span.as_ref().and_then(carried::trace_of).unwrap_or(id), span)
+    (
+        span.as_ref().and_then(carried::trace_of).unwrap_or(id),
+        span,
+    )
 }
 
 fn is_in_trace() -> bool {
@@ -63,7 +67,8 @@ fn is_in_trace() -> bool {
 pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Span {
     let task = Task::new(name, disk, group);
     let request = tracing::error_span!(target: REQUESTS, parent: None, "task", %task);
-    let traced = || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
+    let traced =
+        || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
     let (id, span) = start_request(name, traced);
     id.mark(&request);
     request::mark(&request, task);
@@ -90,7 +95,9 @@ pub fn call(name: &str, peer: &dyn Display) -> Span {
 /// in the first and continues the caller's trace. Each is disabled if there is no request id or no trace,
 /// respectively.
 pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span, Span) {
-    let Some(carried) = carried else { return (Span::none(), Span::none()) };
+    let Some(carried) = carried else {
+        return (Span::none(), Span::none());
+    };
     let id = carried.request();
     let request = tracing::error_span!(target: REQUESTS, "call", call = name, %peer, request = %id);
     id.mark(&request);

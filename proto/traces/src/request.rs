@@ -68,7 +68,10 @@ impl RequestTag {
             let registry = dispatch.downcast_ref::<Registry>()?;
             Self::in_scope(registry.span(id)?.scope())
         };
-        Span::current().with_subscriber(find).flatten().or_else(Self::own)
+        Span::current()
+            .with_subscriber(find)
+            .flatten()
+            .or_else(Self::own)
     }
 
     /// Returns the request id of the innermost span in `scope` that has one.
@@ -76,7 +79,9 @@ impl RequestTag {
     where
         S: Subscriber + for<'span> LookupSpan<'span>,
     {
-        scope.into_iter().find_map(|span| span.extensions().get::<Self>().copied())
+        scope
+            .into_iter()
+            .find_map(|span| span.extensions().get::<Self>().copied())
     }
 
     /// Attaches this id to `span`, so that all work within the span belongs to the request.

@@ -10,9 +10,22 @@ use tracing_subscriber::registry::{LookupSpan, Scope};
 pub struct Task(Vec<(&'static str, String)>);
 
 impl Task {
-    pub(crate) fn new(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Self {
-        let known = [("task", Some(&name as &dyn Display)), ("disk", disk), ("group", group)];
-        Self(known.into_iter().filter_map(|(key, value)| Some((key, value?.to_string()))).collect())
+    pub(crate) fn new(
+        name: &'static str,
+        disk: Option<&dyn Display>,
+        group: Option<&dyn Display>,
+    ) -> Self {
+        let known = [
+            ("task", Some(&name as &dyn Display)),
+            ("disk", disk),
+            ("group", group),
+        ];
+        Self(
+            known
+                .into_iter()
+                .filter_map(|(key, value)| Some((key, value?.to_string())))
+                .collect(),
+        )
     }
 
     /// Returns the labels as key-value pairs for log lines.
@@ -25,7 +38,9 @@ impl Task {
     where
         S: Subscriber + for<'span> LookupSpan<'span>,
     {
-        scope.into_iter().find_map(|span| span.extensions().get::<Self>().cloned())
+        scope
+            .into_iter()
+            .find_map(|span| span.extensions().get::<Self>().cloned())
     }
 }
 

@@ -35,8 +35,10 @@ pub fn create_authority(folder: &Path, cluster: ClusterId) -> Result<Issuer, Aut
 pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
     let read = |name: &str| {
         let path = folder.join(name);
-        fs::read_to_string(&path)
-            .map_err(|source| IdentityError::Read { path: path.display().to_string(), source })
+        fs::read_to_string(&path).map_err(|source| IdentityError::Read {
+            path: path.display().to_string(),
+            source,
+        })
     };
     let (pem, key) = (read(CA_FILE)?, read(CA_KEY_FILE)?);
     let cluster = cluster_of(&pem).ok_or_else(|| IdentityError::Malformed {

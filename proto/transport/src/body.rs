@@ -17,7 +17,10 @@ pub struct Body {
 
 impl Body {
     pub(crate) fn new(stream: RecvStream) -> Self {
-        Self { stream, meter: Meter::default() }
+        Self {
+            stream,
+            meter: Meter::default(),
+        }
     }
 
     /// Returns the next part, or `None` at the end of the body.
@@ -29,10 +32,13 @@ impl Body {
     /// the future loses no data.
     pub async fn next_of(&mut self, most: usize) -> Result<Option<Bytes>, RpcError> {
         match self.stream.read_chunk(most, true).await {
-            Ok(chunk) => Ok(chunk.map(|c| c.bytes).inspect(|part| self.meter.add(part.len()))),
-            Err(error) => {
-                Err(RpcError::new(ErrorCode::Unreachable, format!("the peer stopped sending: {error}")))
-            }
+            Ok(chunk) => Ok(chunk
+                .map(|c| c.bytes)
+                .inspect(|part| self.meter.add(part.len()))),
+            Err(error) => Err(RpcError::new(
+                ErrorCode::Unreachable,
+                format!("the peer stopped sending: {error}"),
+            )),
         }
     }
 }
@@ -72,7 +78,11 @@ pub fn check_length(received: usize, length: usize) -> Result<(), RpcError> {
     if received == length {
         return Ok(());
     }
-    let what = if received > length { "at least" } else { "only" };
+    let what = if received > length {
+        "at least"
+    } else {
+        "only"
+    };
     let reason = format!("received {what} {received} bytes, but the announced length is {length}");
     Err(RpcError::new(ErrorCode::BadRequest, reason))
 }

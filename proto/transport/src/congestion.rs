@@ -60,7 +60,9 @@ impl Estimate {
     fn add_round_trip(&mut self, sample: Duration, window: u64, now: Instant) {
         let is_delayed = sample > 2 * self.round_trip + QUEUE && window <= INITIAL_WINDOW;
         self.delayed_since = is_delayed.then(|| self.delayed_since.unwrap_or(now));
-        let is_rerouted = self.delayed_since.is_some_and(|since| now >= since + REROUTED_AFTER);
+        let is_rerouted = self
+            .delayed_since
+            .is_some_and(|since| now >= since + REROUTED_AFTER);
         if is_rerouted || sample < self.round_trip || self.round_trip.is_zero() {
             self.round_trip = sample;
         }
@@ -69,7 +71,8 @@ impl Estimate {
     fn add(&mut self, round: Round, took: Duration) {
         let rate = round.delivered as f64 / took.max(Duration::from_micros(1)).as_secs_f64();
         // A few packets say nothing about the loss rate.
-        self.is_congested = round.lost as f64 > HEAVY_LOSS * (round.delivered + round.lost + HEADROOM) as f64;
+        self.is_congested =
+            round.lost as f64 > HEAVY_LOSS * (round.delivered + round.lost + HEADROOM) as f64;
         if self.is_congested {
             self.rates.drain(..self.rates.len().saturating_sub(1));
             self.flat_rounds = FLAT_ROUNDS;
@@ -81,7 +84,8 @@ impl Estimate {
         } else if !round.was_idle {
             self.flat_rounds = FLAT_ROUNDS.min(self.flat_rounds + 1);
         }
-        self.rates.drain(..self.rates.len().saturating_sub(ROUNDS - 1));
+        self.rates
+            .drain(..self.rates.len().saturating_sub(ROUNDS - 1));
         self.rates.push_back(rate);
     }
 
@@ -122,7 +126,11 @@ impl RecentLoss {
 
 /// Returns a connection's recent loss in parts per million, or zero on loopback.
 pub(crate) fn recent_loss_ppm(connection: &quinn::Connection) -> u32 {
-    connection.congestion_state().into_any().downcast::<BoundedCubic>().map_or(0, |state| state.loss.ppm())
+    connection
+        .congestion_state()
+        .into_any()
+        .downcast::<BoundedCubic>()
+        .map_or(0, |state| state.loss.ppm())
 }
 
 #[derive(Clone)]
@@ -139,19 +147,38 @@ struct BoundedCubic {
 }
 
 impl Controller for BoundedCubic {
-    fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
+    fn on_ack(
+        &mut self,
+        now: Instant,
+        sent: Instant,
+        bytes: u64,
+        app_limited: bool,
+        rtt: &RttEstimator,
+    ) {
         // A window that the ceiling keeps from being used must not grow.
-        self.cubic.on_ack(now, sent, bytes, app_limited || self.cubic.window() > self.ceiling, rtt);
+        self.cubic.on_ack(
+            now,
+            sent,
+            bytes,
+            app_limited || self.cubic.window() > self.ceiling,
+            rtt,
+        );
         self.round.delivered += bytes;
         self.round.was_idle |= app_limited;
         self.newest_acknowledged = self.newest_acknowledged.max(sent);
-        self.estimate.add_round_trip(now.saturating_duration_since(sent), self.window(), now);
+        self.estimate
+            .add_round_trip(now.saturating_duration_since(sent), self.window(), now);
     }
 
     fn on_end_acks(&mut self, now: Instant, _: u64, app_limited: bool, _: Option<u64>) {
         if self.newest_acknowledged >= self.round_started {
-            let round =
-                std::mem::replace(&mut self.round, Round { was_idle: app_limited, ..Round::default() });
+            let round = std::mem::replace(
+                &mut self.round,
+                Round {
+                    was_idle: app_limited,
+                    ..Round::default()
+                },
+            );
             let took = now.saturating_duration_since(self.round_started);
             self.estimate.add(round, took);
             self.loss.add(round, took);
@@ -161,8 +188,15 @@ impl Controller for BoundedCubic {
         }
     }
 
-    fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
-        self.cubic.on_congestion_event(now, sent, is_persistent, lost_bytes);
+    fn on_congestion_event(
+        &mut self,
+        now: Instant,
+        sent: Instant,
+        is_persistent: bool,
+        lost_bytes: u64,
+    ) {
+        self.cubic
+            .on_congestion_event(now, sent, is_persistent, lost_bytes);
         self.round.lost += lost_bytes;
         if is_persistent {
             self.estimate = Estimate::default();
@@ -258,7 +292,14 @@ mod tests {
         let mut loss = RecentLoss::default();
         for (seconds, lost) in [(86_400, 0), (300, 80)] {
             for _ in 0..seconds {
-                loss.add(Round { delivered: 1000 - lost, lost, was_idle: true }, Duration::from_secs(1));
+                loss.add(
+                    Round {
+                        delivered: 1000 - lost,
+                        lost,
+                        was_idle: true,
+                    },
+                    Duration::from_secs(1),
+                );
             }
         }
         assert!((75_000..=80_000).contains(&loss.ppm()), "{}", loss.ppm());

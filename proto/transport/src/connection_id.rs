@@ -21,7 +21,10 @@ struct TaggedIds {
 
 impl TaggedIds {
     fn new(key: [u8; 32]) -> Self {
-        Self { key, nonces: RandomConnectionIdGenerator::new(NONCE_BYTES) }
+        Self {
+            key,
+            nonces: RandomConnectionIdGenerator::new(NONCE_BYTES),
+        }
     }
 
     fn tagged(&self, nonce: &[u8]) -> ConnectionId {
@@ -38,7 +41,11 @@ impl ConnectionIdGenerator for TaggedIds {
 
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
         let nonce = id.get(..NONCE_BYTES).ok_or(InvalidCid)?;
-        if self.tagged(nonce) == *id { Ok(()) } else { Err(InvalidCid) }
+        if self.tagged(nonce) == *id {
+            Ok(())
+        } else {
+            Err(InvalidCid)
+        }
     }
 
     fn cid_len(&self) -> usize {

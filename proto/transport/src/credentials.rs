@@ -23,28 +23,47 @@ pub(crate) struct Credentials(RwLock<Current>);
 
 impl Credentials {
     pub(crate) fn new(identity: &Identity) -> Result<Arc<Self>, TlsError> {
-        let current = Current { key: certified(identity)?, peer: identity.peer().clone(), generation: 0 };
+        let current = Current {
+            key: certified(identity)?,
+            peer: identity.peer().clone(),
+            generation: 0,
+        };
         Ok(Arc::new(Self(RwLock::new(current))))
     }
 
     pub(crate) fn peer(&self) -> Peer {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).peer.clone()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .peer
+            .clone()
     }
 
     pub(crate) fn generation(&self) -> u64 {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).generation
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .generation
     }
 
     /// Uses `identity` for all later handshakes.
     pub(crate) fn renew(&self, identity: &Identity) -> Result<(), TlsError> {
         let key = certified(identity)?;
         let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        *current = Current { key, peer: identity.peer().clone(), generation: current.generation + 1 };
+        *current = Current {
+            key,
+            peer: identity.peer().clone(),
+            generation: current.generation + 1,
+        };
         Ok(())
     }
 
     fn key(&self) -> Arc<CertifiedKey> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).key.clone()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .key
+            .clone()
     }
 }
 

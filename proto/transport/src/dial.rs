@@ -51,7 +51,10 @@ impl DialError {
     fn is_wrong_peer(&self) -> bool {
         // `TransportError` is detected locally. A TLS alert from the peer arrives as `ConnectionClosed`
         // instead.
-        matches!(self, Self::Stranger(_) | Self::Refused(ConnectionError::TransportError(_)))
+        matches!(
+            self,
+            Self::Stranger(_) | Self::Refused(ConnectionError::TransportError(_))
+        )
     }
 }
 
@@ -81,15 +84,25 @@ impl Resolver {
     async fn resolve(&self, addresses: &[Address]) -> Result<Vec<SocketAddr>, String> {
         let is_known = |address: &Address| match address.host() {
             Host::Ip(_) => true,
-            Host::Name(name) => self.lock().get(name).is_some_and(|known| !known.last.is_empty()),
+            Host::Name(name) => self
+                .lock()
+                .get(name)
+                .is_some_and(|known| !known.last.is_empty()),
         };
-        let wait = if addresses.iter().any(is_known) { HEAD_START } else { LOOKUP_TIMEOUT };
+        let wait = if addresses.iter().any(is_known) {
+            HEAD_START
+        } else {
+            LOOKUP_TIMEOUT
+        };
         // Run all lookups concurrently, so that they share one timeout.
         let running = |address: &Address| match address.host() {
             Host::Ip(ip) => Ok(*ip),
             Host::Name(name) => Err((name.clone(), self.begin(name))),
         };
-        let begun: Vec<_> = addresses.iter().map(|address| (address.port(), running(address))).collect();
+        let begun: Vec<_> = addresses
+            .iter()
+            .map(|address| (address.port(), running(address)))
+            .collect();
         let deadline = Instant::now() + wait;
         let (mut found, mut failed) = (Vec::new(), Vec::new());
         for (port, host) in begun {
@@ -98,12 +111,20 @@ impl Resolver {
                 Err((name, answer)) => self.answer(&name, answer, deadline).await,
             };
             match ips {
-                Ok(ips) => found.push(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()),
+                Ok(ips) => found.push(
+                    ips.into_iter()
+                        .map(|ip| SocketAddr::new(ip, port))
+                        .collect(),
+                ),
                 Err(why) => failed.push(why),
             }
         }
         let found = interleave(&found);
-        if found.is_empty() { Err(failed.join("; ")) } else { Ok(found) }
+        if found.is_empty() {
+            Err(failed.join("; "))
+        } else {
+            Ok(found)
+        }
     }
 
     /// Waits for a lookup until `deadline`. Falls back to the previous result if it fails or times out.
@@ -113,13 +134,19 @@ impl Resolver {
         mut answer: watch::Receiver<Option<Found>>,
         deadline: Instant,
     ) -> Found {
-        let found = match tokio::time::timeout_at(deadline, answer.wait_for(Option::is_some)).await {
+        let found = match tokio::time::timeout_at(deadline, answer.wait_for(Option::is_some)).await
+        {
             Ok(Ok(found)) => found.clone(),
             Ok(Err(_)) => Some(Err(format!("the DNS lookup of {name} was aborted"))),
             Err(_) => None,
         };
         let found = found.unwrap_or_else(|| Err(format!("the DNS lookup of {name} timed out")));
-        let last = || self.lock().get(name).map(|known| known.last.clone()).filter(|last| !last.is_empty());
+        let last = || {
+            self.lock()
+                .get(name)
+                .map(|known| known.last.clone())
+                .filter(|last| !last.is_empty())
+        };
         found.or_else(|why| last().ok_or(why))
     }
 
@@ -135,7 +162,9 @@ impl Resolver {
         let (this, name) = (self.clone(), name.clone());
         tokio::spawn(async move {
             let found = match tokio::net::lookup_host((name.as_str(), 0)).await {
-                Ok(found) => Ok(found.map(|address| address.ip().to_canonical()).collect::<Vec<_>>()),
+                Ok(found) => Ok(found
+                    .map(|address| address.ip().to_canonical())
+                    .collect::<Vec<_>>()),
                 Err(error) => Err(format!("cannot resolve host name {name} ({error})")),
             };
             let found = found.and_then(|ips| match ips.is_empty() {
@@ -159,9 +188,12 @@ impl Resolver {
 /// addresses cannot crowd out the others.
 fn interleave(lists: &[Vec<SocketAddr>]) -> Vec<SocketAddr> {
     let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
-    let all = (0..longest).flat_map(|at| lists.iter().filter_map(move |list| list.get(at).copied()));
+    let all =
+        (0..longest).flat_map(|at| lists.iter().filter_map(move |list| list.get(at).copied()));
     let mut seen = HashSet::new();
-    all.filter(|address| seen.insert(*address)).take(MAX_TRIED).collect()
+    all.filter(|address| seen.insert(*address))
+        .take(MAX_TRIED)
+        .collect()
 }
 
 /// Connects to one of `addresses` whose certificate is for `name` and which `verify_peer` accepts. The address
@@ -174,19 +206,32 @@ pub(crate) async fn dial<T>(
     name: &str,
     verify_peer: impl Fn(&Connection) -> Result<T, RpcError>,
 ) -> Result<(Connection, T), DialError> {
-    let mut found = resolver.resolve(addresses).await.map_err(DialError::Nowhere)?;
+    let mut found = resolver
+        .resolve(addresses)
+        .await
+        .map_err(DialError::Nowhere)?;
     found.sort_by_key(|address| Some(*address) != answered);
     let is_local = found.iter().all(|address| address.ip().is_loopback());
-    let deadline = Instant::now() + if is_local { DIAL_TIMEOUT } else { REMOTE_DIAL_TIMEOUT };
+    let deadline = Instant::now()
+        + if is_local {
+            DIAL_TIMEOUT
+        } else {
+            REMOTE_DIAL_TIMEOUT
+        };
     // Shorten the head start so that all attempts begin within the first half of the timeout.
     let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
     let (mut left, mut tries) = (found.into_iter(), JoinSet::new());
     let mut failed = None;
     loop {
         if let Some(address) = left.next() {
-            let begun = sockets.for_peer(address.ip()).map_err(|e| e.to_string()).and_then(|socket| {
-                socket.connect_with(configure(address), address, name).map_err(|e| e.to_string())
-            });
+            let begun = sockets
+                .for_peer(address.ip())
+                .map_err(|e| e.to_string())
+                .and_then(|socket| {
+                    socket
+                        .connect_with(configure(address), address, name)
+                        .map_err(|e| e.to_string())
+                });
             match begun {
                 Ok(connecting) => drop(tries.spawn(connecting)),
                 Err(why) => {
@@ -195,7 +240,11 @@ pub(crate) async fn dial<T>(
                 }
             }
         }
-        let wait = if left.len() > 0 { deadline.min(Instant::now() + head_start) } else { deadline };
+        let wait = if left.len() > 0 {
+            deadline.min(Instant::now() + head_start)
+        } else {
+            deadline
+        };
         match tokio::time::timeout_at(wait, tries.join_next()).await {
             Ok(Some(Ok(Ok(connection)))) => match verify_peer(&connection) {
                 Ok(known) => return Ok((connection, known)),
@@ -209,7 +258,9 @@ pub(crate) async fn dial<T>(
             // Report the timeout instead of a wrong peer at a stale address, which says nothing about the
             // address that has not responded.
             Err(_) if Instant::now() >= deadline => {
-                return Err(failed.filter(|error| !error.is_wrong_peer()).unwrap_or(DialError::Late));
+                return Err(failed
+                    .filter(|error| !error.is_wrong_peer())
+                    .unwrap_or(DialError::Late));
             }
             Err(_) => {}
         }
@@ -223,17 +274,33 @@ mod tests {
     #[tokio::test]
     async fn resolves_names_and_reports_unknown_ones() {
         let resolver = Resolver::default();
-        let addresses: [Address; 2] = ["localhost:7".parse().unwrap(), "127.0.0.1:7".parse().unwrap()];
+        let addresses: [Address; 2] = [
+            "localhost:7".parse().unwrap(),
+            "127.0.0.1:7".parse().unwrap(),
+        ];
         let found = resolver.resolve(&addresses).await.unwrap();
         let loopback: SocketAddr = "127.0.0.1:7".parse().unwrap();
-        assert_eq!(found.iter().filter(|a| **a == loopback).count(), 1, "{found:?}");
+        assert_eq!(
+            found.iter().filter(|a| **a == loopback).count(),
+            1,
+            "{found:?}"
+        );
         let nowhere: Address = "no-such-host.invalid:7".parse().unwrap();
-        let error = resolver.resolve(std::slice::from_ref(&nowhere)).await.unwrap_err();
+        let error = resolver
+            .resolve(std::slice::from_ref(&nowhere))
+            .await
+            .unwrap_err();
         assert!(error.contains("no-such-host.invalid"), "{error}");
         let found = resolver.resolve(&[nowhere.clone(), loopback.into()]).await;
-        assert_eq!(found, Ok(vec![loopback]), "one that leads nowhere does not hide the others");
+        assert_eq!(
+            found,
+            Ok(vec![loopback]),
+            "one that leads nowhere does not hide the others"
+        );
         // If a lookup fails, the previous result is used.
-        let Host::Name(name) = nowhere.host() else { panic!("an IP address") };
+        let Host::Name(name) = nowhere.host() else {
+            panic!("an IP address")
+        };
         resolver.lock().entry(name.clone()).or_default().last = vec![loopback.ip()];
         assert_eq!(resolver.resolve(&[nowhere]).await, Ok(vec![loopback]));
     }

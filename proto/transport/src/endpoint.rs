@@ -68,7 +68,12 @@ impl Endpoint {
     /// Binds a socket for outgoing calls only.
     pub fn client(identity: &Identity) -> Result<Self, BindError> {
         let credentials = Credentials::new(identity)?;
-        Self::bind(SocketAddr::from(([0, 0, 0, 0], 0)), identity, credentials, None)
+        Self::bind(
+            SocketAddr::from(([0, 0, 0, 0], 0)),
+            identity,
+            credentials,
+            None,
+        )
     }
 
     fn bind(
@@ -83,20 +88,43 @@ impl Endpoint {
         let client_tls = tls::client(identity, credentials.clone())?;
         // This is only the default configuration. `serve` tunes each accepted connection for its peer.
         if let Some(tls) = &server_tls {
-            sockets.serve(server_config(tls, address.ip(), small_buffers, tuning::FULL_WINDOW));
+            sockets.serve(server_config(
+                tls,
+                address.ip(),
+                small_buffers,
+                tuning::FULL_WINDOW,
+            ));
         }
         let configure = move |address: SocketAddr| {
             let mut config = ClientConfig::new(client_tls.clone());
-            config.transport_config(tuning::transport(address.ip(), small_buffers, tuning::FULL_WINDOW));
+            config.transport_config(tuning::transport(
+                address.ip(),
+                small_buffers,
+                tuning::FULL_WINDOW,
+            ));
             config
         };
         let revoked = Arc::new(watch::Sender::new(Arc::from([])));
         let sockets = Arc::new(sockets);
-        let pool = Pool::new(sockets.clone(), Box::new(configure), credentials.clone(), revoked.subscribe());
+        let pool = Pool::new(
+            sockets.clone(),
+            Box::new(configure),
+            credentials.clone(),
+            revoked.subscribe(),
+        );
         let pool = Arc::new(pool);
         let (cluster, ca_fingerprint) = (identity.cluster(), identity.ca_fingerprint());
         let holders = Holders::default();
-        Ok(Self { sockets, credentials, cluster, ca_fingerprint, revoked, server_tls, pool, holders })
+        Ok(Self {
+            sockets,
+            credentials,
+            cluster,
+            ca_fingerprint,
+            revoked,
+            server_tls,
+            pool,
+            holders,
+        })
     }
 
     /// Returns the local address of the socket.
@@ -172,7 +200,8 @@ impl Endpoint {
     pub async fn close(&self) {
         // A client only sends its notifications. Waiting to repeat lost ones would add round trips to every command.
         let ms = if self.server_tls.is_some() { 500 } else { 20 };
-        let _ = tokio::time::timeout(std::time::Duration::from_millis(ms), self.sockets.close()).await;
+        let _ =
+            tokio::time::timeout(std::time::Duration::from_millis(ms), self.sockets.close()).await;
     }
 }
 

@@ -24,21 +24,55 @@ use wmall_proto::share::{Bounds, Refusal};
 const MIB: u64 = 1 << 20;
 
 /// Limits on handshakes in progress. Counted per source address, because the principal is not known yet.
-const HANDSHAKES: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
+const HANDSHAKES: Bounds = Bounds {
+    room: 256,
+    most: 128,
+    kept: 64,
+    first: 16,
+    reserve: 0,
+};
 /// Limits on established connections.
-const CONNECTIONS: Bounds = Bounds { room: 1024, most: 256, kept: 256, first: 16, reserve: 256 };
+const CONNECTIONS: Bounds = Bounds {
+    room: 1024,
+    most: 256,
+    kept: 256,
+    first: 16,
+    reserve: 256,
+};
 /// Limits on calls in flight, from the first byte of the stream to the end of the response.
-const CALLS: Bounds = Bounds { room: 8192, most: 1024, kept: 2048, first: 128, reserve: 2048 };
+const CALLS: Bounds = Bounds {
+    room: 8192,
+    most: 1024,
+    kept: 2048,
+    first: 128,
+    reserve: 2048,
+};
 /// Limits on request header bytes beyond [`FREE_HEADER`] per call, held from their arrival to the end of the
 /// call.
-const HEADERS: Bounds =
-    Bounds { room: 128 * MIB, most: 32 * MIB, kept: 64 * MIB, first: 8 * MIB, reserve: 64 * MIB };
+const HEADERS: Bounds = Bounds {
+    room: 128 * MIB,
+    most: 32 * MIB,
+    kept: 64 * MIB,
+    first: 8 * MIB,
+    reserve: 64 * MIB,
+};
 /// Limits on response bytes that callers have not read yet.
-const ANSWERS: Bounds =
-    Bounds { room: 256 * MIB, most: 64 * MIB, kept: 96 * MIB, first: 16 * MIB, reserve: 128 * MIB };
+const ANSWERS: Bounds = Bounds {
+    room: 256 * MIB,
+    most: 64 * MIB,
+    kept: 96 * MIB,
+    first: 16 * MIB,
+    reserve: 128 * MIB,
+};
 /// Calls per second for each user. For scale, 32 concurrent small puts make about 2,000 calls per second.
-const USER_RATE: Rate = Rate { a_second: 10_000, burst: 20_000 };
-const NODE_RATE: Rate = Rate { a_second: 40_000, burst: 80_000 };
+const USER_RATE: Rate = Rate {
+    a_second: 10_000,
+    burst: 20_000,
+};
+const NODE_RATE: Rate = Rate {
+    a_second: 40_000,
+    burst: 80_000,
+};
 /// Number of batch items that count as one call against the rate limit.
 const ITEMS_PER_CALL: usize = 8;
 
@@ -103,7 +137,11 @@ impl Holders {
 
     pub(crate) fn client(&self, peer: &Peer) -> Client {
         let (holder, privileged) = (Arc::new(peer.actor()), peer.role.is_privileged());
-        Client { holder, privileged, holders: self.clone() }
+        Client {
+            holder,
+            privileged,
+            holders: self.clone(),
+        }
     }
 }
 
@@ -111,7 +149,10 @@ impl Client {
     /// Reserves one connection. Returns the reservation, this principal's connection count and the total
     /// count.
     pub(crate) fn connect(&self) -> Result<(Reservation<Holder>, u64, u64), Refusal> {
-        let place = self.holders.connections.try_take(self.holder.clone(), self.privileged, 1)?;
+        let place = self
+            .holders
+            .connections
+            .try_take(self.holder.clone(), self.privileged, 1)?;
         let (own, all) = self.connections();
         Ok((place, own, all))
     }
@@ -125,7 +166,10 @@ impl Client {
     /// Reserves one call, or fails with `Busy` if the rate limit or the concurrency limit is reached.
     pub(crate) fn call(&self) -> Result<Reservation<Holder>, RpcError> {
         self.charge(1)?;
-        let place = self.holders.calls.try_take(self.holder.clone(), self.privileged, 1);
+        let place = self
+            .holders
+            .calls
+            .try_take(self.holder.clone(), self.privileged, 1);
         place.map_err(|refusal| self.busy(refusal, "calls in flight", CALLS))
     }
 
@@ -139,18 +183,31 @@ impl Client {
     }
 
     fn charge(&self, calls: usize) -> Result<(), RpcError> {
-        let rate = if self.privileged { NODE_RATE } else { USER_RATE };
-        let mut rates = self.holders.rates.lock().unwrap_or_else(PoisonError::into_inner);
+        let rate = if self.privileged {
+            NODE_RATE
+        } else {
+            USER_RATE
+        };
+        let mut rates = self
+            .holders
+            .rates
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if rates.take_many(&self.holder, rate, calls) {
             return Ok(());
         }
-        let reason = format!("{} exceeds the rate limit of {} calls per second", self.holder, rate.a_second);
+        let reason = format!(
+            "{} exceeds the rate limit of {} calls per second",
+            self.holder, rate.a_second
+        );
         Err(RpcError::new(ErrorCode::Busy, reason).hint("reduce the call rate and try again"))
     }
 
     /// Returns an empty reservation for the bytes of a request header.
     pub(crate) fn header(&self) -> Reservation<Holder> {
-        self.holders.headers.place(self.holder.clone(), self.privileged)
+        self.holders
+            .headers
+            .place(self.holder.clone(), self.privileged)
     }
 
     pub(crate) fn header_limit_error(&self, refusal: Refusal) -> RpcError {
@@ -158,17 +215,26 @@ impl Client {
     }
 
     pub(crate) fn answers(&self) -> Answers {
-        Answers { client: self.clone() }
+        Answers {
+            client: self.clone(),
+        }
     }
 
     fn busy(&self, refusal: Refusal, what: &str, bounds: Bounds) -> RpcError {
         let reason = match refusal {
             Refusal::Own => {
-                format!("{} has too many {what} on this node; the limit is {}", self.holder, bounds.most)
+                format!(
+                    "{} has too many {what} on this node; the limit is {}",
+                    self.holder, bounds.most
+                )
             }
-            Refusal::All => format!("this node has too many {what}; the limit is {}", bounds.room),
+            Refusal::All => format!(
+                "this node has too many {what}; the limit is {}",
+                bounds.room
+            ),
         };
-        RpcError::new(ErrorCode::Busy, reason).hint("wait for calls in flight to finish, then try again")
+        RpcError::new(ErrorCode::Busy, reason)
+            .hint("wait for calls in flight to finish, then try again")
     }
 }
 
@@ -181,16 +247,31 @@ pub struct Answers {
 impl Answers {
     /// Reserves memory for a response that is already built. Fails instead of waiting.
     pub(crate) fn take(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
-        let Client { holder, privileged, holders } = &self.client;
-        let place = holders.answers.try_take(holder.clone(), *privileged, bytes as u64);
+        let Client {
+            holder,
+            privileged,
+            holders,
+        } = &self.client;
+        let place = holders
+            .answers
+            .try_take(holder.clone(), *privileged, bytes as u64);
         place.map_err(|refusal| self.not_read(refusal))
     }
 
     /// Reserves memory for response bytes that are about to be produced. Waits for callers to read earlier
     /// responses, for at most the timeout after which a stalled reader is dropped.
     pub async fn room(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
-        let Client { holder, privileged, holders } = &self.client;
-        let waiting = holders.answers.take(holder.clone(), *privileged, bytes as u64, READER_STALL_TIMEOUT);
+        let Client {
+            holder,
+            privileged,
+            holders,
+        } = &self.client;
+        let waiting = holders.answers.take(
+            holder.clone(),
+            *privileged,
+            bytes as u64,
+            READER_STALL_TIMEOUT,
+        );
         waiting.await.map_err(|refusal| self.not_read(refusal))
     }
 
@@ -215,9 +296,21 @@ mod tests {
     #[test]
     fn no_holder_can_take_what_is_kept_for_others() {
         for bounds in [HANDSHAKES, CONNECTIONS, CALLS, HEADERS, ANSWERS] {
-            let Bounds { room, most, kept, first, .. } = bounds;
-            assert!(first <= most && kept < room && first * 4 <= kept, "{bounds:?}");
-            assert!(most <= room - kept, "one holder alone never reaches the kept part: {bounds:?}");
+            let Bounds {
+                room,
+                most,
+                kept,
+                first,
+                ..
+            } = bounds;
+            assert!(
+                first <= most && kept < room && first * 4 <= kept,
+                "{bounds:?}"
+            );
+            assert!(
+                most <= room - kept,
+                "one holder alone never reaches the kept part: {bounds:?}"
+            );
         }
         for bounds in [CONNECTIONS, CALLS, HEADERS, ANSWERS] {
             assert!(bounds.reserve > 0, "{bounds:?}");

@@ -49,19 +49,36 @@ pub(crate) fn role_uri(cluster: &ClusterId, role: Role, node: &NodeName) -> Stri
 impl Peer {
     /// Parses the subject and validity period of a certificate that TLS has already verified.
     pub(crate) fn of_certificate(certificate: &CertificateDer<'_>) -> Result<Self, IdentityError> {
-        let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| IdentityError::NoRole)?;
-        let names = parsed.subject_alternative_name().ok().flatten().ok_or(IdentityError::NoRole)?;
-        let uri = names.value.general_names.iter().find_map(|name| match name {
-            GeneralName::URI(uri) => Some(*uri),
-            _ => None,
-        });
+        let (_, parsed) =
+            X509Certificate::from_der(certificate).map_err(|_| IdentityError::NoRole)?;
+        let names = parsed
+            .subject_alternative_name()
+            .ok()
+            .flatten()
+            .ok_or(IdentityError::NoRole)?;
+        let uri = names
+            .value
+            .general_names
+            .iter()
+            .find_map(|name| match name {
+                GeneralName::URI(uri) => Some(*uri),
+                _ => None,
+            });
         let (cluster, role, node) = uri.and_then(parse_uri).ok_or(IdentityError::NoRole)?;
         let serial = parsed.raw_serial();
         let (map_version, issued_ms) = parse_serial(serial);
         let ms = |seconds: i64| u64::try_from(seconds).unwrap_or(0).saturating_mul(1000);
         let begins_ms = ms(parsed.validity().not_before.timestamp());
         let expires_ms = ms(parsed.validity().not_after.timestamp());
-        Ok(Self { cluster, role, node, map_version, issued_ms, begins_ms, expires_ms })
+        Ok(Self {
+            cluster,
+            role,
+            node,
+            map_version,
+            issued_ms,
+            begins_ms,
+            expires_ms,
+        })
     }
 
     /// Parses a DER certificate whose chain and validity period have already been verified. Returns `None` if
@@ -72,7 +89,10 @@ impl Peer {
 
     /// Returns the principal (role and name), which is the same for all of its certificates.
     pub fn actor(&self) -> Actor {
-        Actor { role: self.role, name: self.node.clone() }
+        Actor {
+            role: self.role,
+            name: self.node.clone(),
+        }
     }
 
     /// Returns whether this certificate is revoked. `revoked` must be sorted by principal.
@@ -90,7 +110,9 @@ impl Peer {
         }
         // If the time of issue is much later than `notBefore`, the two came from different clocks. Use the
         // earlier one.
-        let issued = self.issued_ms.min(self.begins_ms.saturating_add(CLOCK_SKEW.as_millis() as u64));
+        let issued = self
+            .issued_ms
+            .min(self.begins_ms.saturating_add(CLOCK_SKEW.as_millis() as u64));
         let life = self.expires_ms.saturating_sub(issued);
         Duration::from_millis((issued + life / 3 * 2).saturating_sub(now_ms))
     }
@@ -180,17 +202,26 @@ impl Identity {
         let pem = read(folder, certificate)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
         let chain = chain.map_err(|_| malformed(certificate, "certificate"))?;
-        let own = chain.first().ok_or_else(|| malformed(certificate, "certificate"))?;
+        let own = chain
+            .first()
+            .ok_or_else(|| malformed(certificate, "certificate"))?;
         let key = PrivateKeyDer::from_pem_slice(&read(folder, KEY_FILE)?)
             .map_err(|_| malformed(KEY_FILE, "private key"))?;
         let peer = Peer::of_certificate(own)?;
-        Ok(Self { ca, chain, key, peer })
+        Ok(Self {
+            ca,
+            chain,
+            key,
+            peer,
+        })
     }
 
     /// Checks that the private key belongs to the certificate.
     pub fn check_key(&self) -> Result<(), IdentityError> {
-        let mismatch =
-            |_| IdentityError::Malformed { path: KEY_FILE.into(), what: "key that matches the certificate" };
+        let mismatch = |_| IdentityError::Malformed {
+            path: KEY_FILE.into(),
+            what: "key that matches the certificate",
+        };
         certified(self).map(drop).map_err(mismatch)
     }
 
@@ -222,8 +253,10 @@ impl Identity {
 
 pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> {
     let path = folder.join(name);
-    let bytes =
-        fs::read(&path).map_err(|source| IdentityError::Read { path: path.display().to_string(), source })?;
+    let bytes = fs::read(&path).map_err(|source| IdentityError::Read {
+        path: path.display().to_string(),
+        source,
+    })?;
     // PEM parsers reject a byte order mark, and white space after a label.
     let tidy = |text: String| wmall_proto::text::trim_lines(&text).into_bytes();
     Ok(wmall_proto::text::decode(&bytes).map_or(bytes, tidy))
@@ -231,7 +264,11 @@ pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> 
 
 /// Pairs the certificate chain with the private key. Fails if they do not match.
 pub(crate) fn certified(identity: &Identity) -> Result<Arc<CertifiedKey>, TlsError> {
-    let key = CertifiedKey::from_der(identity.chain.clone(), identity.key.clone_key(), &provider())?;
+    let key = CertifiedKey::from_der(
+        identity.chain.clone(),
+        identity.key.clone_key(),
+        &provider(),
+    )?;
     Ok(Arc::new(key))
 }
 

@@ -50,19 +50,28 @@ pub struct Subject {
 impl Issuer {
     /// Loads the issuer and the CA certificate from a directory.
     pub fn load(folder: &Path) -> Result<Self, AuthorityError> {
-        let text = |name| read(folder, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let text =
+            |name| read(folder, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         let malformed = |name: &str, what| IdentityError::Malformed {
             path: folder.join(name).display().to_string(),
             what,
         };
         let (ca, pem, key_pem) = (text(CA_FILE)?, text(ISSUER_FILE)?, text(ISSUER_KEY_FILE)?);
-        let cluster = cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
-        let ca =
-            CertificateDer::from_pem_slice(ca.as_bytes()).map_err(|_| malformed(CA_FILE, "certificate"))?;
+        let cluster =
+            cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
+        let ca = CertificateDer::from_pem_slice(ca.as_bytes())
+            .map_err(|_| malformed(CA_FILE, "certificate"))?;
         let certificate = CertificateDer::from_pem_slice(pem.as_bytes())
             .map_err(|_| malformed(ISSUER_FILE, "certificate"))?;
         let issuer = rcgen::Issuer::from_ca_cert_pem(&pem, KeyPair::from_pem(&key_pem)?)?;
-        Ok(Self { cluster, ca, pem, key_pem, certificate, issuer })
+        Ok(Self {
+            cluster,
+            ca,
+            pem,
+            key_pem,
+            certificate,
+            issuer,
+        })
     }
 
     /// Returns whether the directory contains an issuer.
@@ -96,7 +105,9 @@ impl Issuer {
         now: SystemTime,
     ) -> Result<IssuedCertificate, RpcError> {
         let request = read_request(csr)?;
-        let certificate = self.sign(subject, &request.public_key, now).map_err(RpcError::internal)?;
+        let certificate = self
+            .sign(subject, &request.public_key, now)
+            .map_err(RpcError::internal)?;
         Ok(IssuedCertificate {
             certificate: certificate.to_vec(),
             issuer: self.certificate.to_vec(),
@@ -113,7 +124,12 @@ impl Issuer {
         node: &NodeName,
         lifetime: Duration,
     ) -> Result<(), AuthorityError> {
-        let subject = Subject { role, node: node.clone(), lifetime, map_version: 0 };
+        let subject = Subject {
+            role,
+            node: node.clone(),
+            lifetime,
+            map_version: 0,
+        };
         self.issue_at(folder, &subject, SystemTime::now())
     }
 
@@ -128,7 +144,11 @@ impl Issuer {
         let certificate = self.sign(subject, &key, now)?;
         remove_if_exists(&folder.join(FORMER_FILE))?;
         write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
-        write_chain(folder, CERT_FILE, &[certificate.as_ref(), self.certificate.as_ref()])?;
+        write_chain(
+            folder,
+            CERT_FILE,
+            &[certificate.as_ref(), self.certificate.as_ref()],
+        )?;
         write_private(&folder.join(CA_FILE), pem(&self.ca).as_bytes())
     }
 
@@ -138,14 +158,25 @@ impl Issuer {
         key: &impl PublicKeyData,
         now: SystemTime,
     ) -> Result<CertificateDer<'static>, rcgen::Error> {
-        let Subject { role, node, lifetime, map_version } = subject;
+        let Subject {
+            role,
+            node,
+            lifetime,
+            map_version,
+        } = subject;
         let mut params = CertificateParams::new(vec![node.to_string()])?;
-        params.distinguished_name.push(DnType::CommonName, node.to_string());
+        params
+            .distinguished_name
+            .push(DnType::CommonName, node.to_string());
         let uri = role_uri(&self.cluster, *role, node);
-        params.subject_alt_names.push(SanType::URI(uri.as_str().try_into()?));
+        params
+            .subject_alt_names
+            .push(SanType::URI(uri.as_str().try_into()?));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
         params.serial_number = Some(serial(*map_version, now));
         params.not_before = (now - CLOCK_SKEW).into();
         params.not_after = (now + (*lifetime).min(Duration::from_millis(LONGEST_LIFE_MS))).into();
@@ -156,14 +187,19 @@ impl Issuer {
 /// Builds a big-endian serial number from the cluster map version (8 bytes), the time of issue in
 /// milliseconds (6 bytes) and 6 random bytes. These 20 bytes are the maximum in RFC 5280, section 4.1.2.2.
 fn serial(map_version: u64, issued: SystemTime) -> SerialNumber {
-    let since = issued.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    let since = issued
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis() as u64;
     // Map versions use at most 63 bits, so the serial number is positive.
     let mut bytes = map_version.to_be_bytes().to_vec();
     bytes.extend_from_slice(&since.to_be_bytes()[2..]);
     let mut random = [0u8; 6];
     // If this fails, certificates issued in the same millisecond share a serial number. Nothing here needs it
     // to be unique.
-    let _ = rustls::crypto::aws_lc_rs::default_provider().secure_random.fill(&mut random);
+    let _ = rustls::crypto::aws_lc_rs::default_provider()
+        .secure_random
+        .fill(&mut random);
     bytes.extend_from_slice(&random);
     SerialNumber::from(bytes)
 }
@@ -177,7 +213,10 @@ pub fn requested_key(csr: &[u8]) -> Result<Vec<u8>, RpcError> {
 /// Parses a certificate signing request and verifies its signature.
 fn read_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, RpcError> {
     let bad = |e: rcgen::Error| {
-        RpcError::new(ErrorCode::BadRequest, format!("invalid certificate signing request: {e}"))
+        RpcError::new(
+            ErrorCode::BadRequest,
+            format!("invalid certificate signing request: {e}"),
+        )
     };
     CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(csr)).map_err(bad)
 }
@@ -189,7 +228,11 @@ pub(crate) fn pem(der: &[u8]) -> String {
 
 /// Writes a certificate followed by the issuer's into a single file, so that a crash leaves either the old
 /// chain or the new one.
-pub(crate) fn write_chain(folder: &Path, file: &str, chain: &[&[u8]]) -> Result<(), AuthorityError> {
+pub(crate) fn write_chain(
+    folder: &Path,
+    file: &str,
+    chain: &[&[u8]],
+) -> Result<(), AuthorityError> {
     let text: String = chain.iter().map(|der| pem(der)).collect();
     write_private(&folder.join(file), text.as_bytes())
 }

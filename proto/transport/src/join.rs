@@ -32,8 +32,13 @@ use crate::{tls, tuning};
 
 /// Maximum number of concurrent join connections. `JOIN_LIMITS` adds the limit per source address.
 const MAX_CONNECTIONS: usize = 32;
-const JOIN_LIMITS: Bounds =
-    Bounds { room: MAX_CONNECTIONS as u64, most: MAX_CONNECTIONS as u64 / 2, kept: 8, first: 2, reserve: 0 };
+const JOIN_LIMITS: Bounds = Bounds {
+    room: MAX_CONNECTIONS as u64,
+    most: MAX_CONNECTIONS as u64 / 2,
+    kept: 8,
+    first: 2,
+    reserve: 0,
+};
 /// Timeout for a whole join connection, from handshake to response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for the handshake and the request together.
@@ -59,7 +64,9 @@ impl JoinServer {
         let failed = |source| BindError::Socket { address, source };
         let socket = tuning::open(address).map_err(failed)?;
         let (endpoint, runtime) = (ephemeral_config(), Arc::new(quinn::TokioRuntime));
-        Ok(Self(quinn::Endpoint::new(endpoint, Some(config), socket, runtime).map_err(failed)?))
+        Ok(Self(
+            quinn::Endpoint::new(endpoint, Some(config), socket, runtime).map_err(failed)?,
+        ))
     }
 
     /// Presents `identity` in all later handshakes.
@@ -72,7 +79,9 @@ impl JoinServer {
     pub async fn serve<H: JoinHandler>(&self, handler: Arc<H>) {
         let places = Room::new(JOIN_LIMITS);
         while let Some(incoming) = self.0.accept().await {
-            let Some((incoming, place)) = admit(incoming, &places) else { continue };
+            let Some((incoming, place)) = admit(incoming, &places) else {
+                continue;
+            };
             let handler = handler.clone();
             tokio::spawn(async move {
                 let from = incoming.remote_address();
@@ -106,7 +115,10 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
     let asking = async {
         let connection = incoming.await.map_err(|e| e.to_string())?;
         let (send, mut receive) = connection.accept_bi().await.map_err(|e| e.to_string())?;
-        let bytes = receive.read_to_end(MAX_JOIN_MESSAGE).await.map_err(|e| e.to_string())?;
+        let bytes = receive
+            .read_to_end(MAX_JOIN_MESSAGE)
+            .await
+            .map_err(|e| e.to_string())?;
         Ok::<_, String>((connection, send, bytes))
     };
     // Limit how long a peer that sends no request can occupy a connection slot.
@@ -117,7 +129,9 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
         Ok(request) => handler.join(request).await,
         Err(error) => Err(RpcError::new(ErrorCode::BadRequest, error.to_string())),
     };
-    send.write_all(&codec::encode(&reply)).await.map_err(|e| e.to_string())?;
+    send.write_all(&codec::encode(&reply))
+        .await
+        .map_err(|e| e.to_string())?;
     send.finish().map_err(|e| e.to_string())?;
     // The client closes the connection after reading the response. `CONNECTION_TIMEOUT` bounds the wait.
     connection.closed().await;
@@ -147,7 +161,10 @@ pub enum JoinError {
     #[error("the token is for the name {0}; use that name or omit the name")]
     OtherName(NodeName),
     #[error("the token is for the {token} role, not the {wanted} role")]
-    OtherRole { token: wmall_proto::Role, wanted: wmall_proto::Role },
+    OtherRole {
+        token: wmall_proto::Role,
+        wanted: wmall_proto::Role,
+    },
     #[error(transparent)]
     Refused(#[from] RpcError),
     #[error(transparent)]
@@ -186,8 +203,12 @@ pub async fn join_again(
         return Err(JoinError::OtherName(bound.clone()));
     }
     let key = match crate::identity::read(folder, KEY_FILE) {
-        Ok(pem) => KeyPair::from_pem(&String::from_utf8_lossy(&pem)).map_err(AuthorityError::from)?,
-        Err(crate::IdentityError::Read { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
+        Ok(pem) => {
+            KeyPair::from_pem(&String::from_utf8_lossy(&pem)).map_err(AuthorityError::from)?
+        }
+        Err(crate::IdentityError::Read { source, .. })
+            if source.kind() == std::io::ErrorKind::NotFound =>
+        {
             let key = KeyPair::generate().map_err(AuthorityError::from)?;
             write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
             key
@@ -195,7 +216,11 @@ pub async fn join_again(
         Err(error) => return Err(error.into()),
     };
     let csr = certificate_request(&key).map_err(AuthorityError::from)?;
-    let request = JoinRequest { secret: token.secret, name: name.clone(), csr };
+    let request = JoinRequest {
+        secret: token.secret,
+        name: name.clone(),
+        csr,
+    };
     let issued = ask(token, &request).await?;
     if wmall_proto::ChunkId::of(&issued.ca).0 != token.ca {
         return Err(JoinError::WrongCertificate(name.clone()));
@@ -220,16 +245,24 @@ pub async fn join_again(
 /// Builds a certificate signing request (PKCS #10) for `key`. It has no subject, because the issuer decides
 /// the role and name.
 pub(crate) fn certificate_request(key: &KeyPair) -> Result<Vec<u8>, rcgen::Error> {
-    Ok(CertificateParams::new(Vec::new())?.serialize_request(key)?.der().to_vec())
+    Ok(CertificateParams::new(Vec::new())?
+        .serialize_request(key)?
+        .der()
+        .to_vec())
 }
 
 /// Tries the metadata nodes in turn, continuing after any error, until one issues a certificate, the
 /// rejection is final or `JOIN_TIMEOUT` expires.
 async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertificate, JoinError> {
-    let sockets = Sockets::bind(SocketAddr::from(([0, 0, 0, 0], 0)), None).map_err(JoinError::Socket)?;
+    let sockets =
+        Sockets::bind(SocketAddr::from(([0, 0, 0, 0], 0)), None).map_err(JoinError::Socket)?;
     let mut config = ClientConfig::new(tls::join_client(token.ca)?);
     config.transport_config(transport());
-    let asker = JoinClient { sockets, resolver: Resolver::default(), config };
+    let asker = JoinClient {
+        sockets,
+        resolver: Resolver::default(),
+        config,
+    };
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut said = MemberErrors::default();
     while Instant::now() < deadline {
@@ -286,11 +319,21 @@ impl JoinClient {
 
     async fn ask(&self, member: &JoinAddress, request: &JoinRequest) -> JoinReply {
         let failed = |e: &dyn std::fmt::Display| {
-            RpcError::new(ErrorCode::Unreachable, format!("{} at {}: {e}", member.name, member.join))
+            RpcError::new(
+                ErrorCode::Unreachable,
+                format!("{} at {}: {e}", member.name, member.join),
+            )
         };
         let (configure, addresses) = (|_| self.config.clone(), [member.join.clone()]);
         let (places, name) = ((addresses.as_slice(), None), member.name.as_str());
-        let dialling = dial(&self.resolver, &self.sockets, &configure, places, name, |_| Ok(()));
+        let dialling = dial(
+            &self.resolver,
+            &self.sockets,
+            &configure,
+            places,
+            name,
+            |_| Ok(()),
+        );
         let (connection, ()) = dialling.await.map_err(|error| match error {
             DialError::Refused(error) => failed(&error),
             DialError::Nowhere(why) => failed(&why),
@@ -298,9 +341,14 @@ impl JoinClient {
             DialError::Late => failed(&"no response"),
         })?;
         let (mut send, mut receive) = connection.open_bi().await.map_err(|e| failed(&e))?;
-        send.write_all(&codec::encode(request)).await.map_err(|e| failed(&e))?;
+        send.write_all(&codec::encode(request))
+            .await
+            .map_err(|e| failed(&e))?;
         send.finish().map_err(|e| failed(&e))?;
-        let bytes = receive.read_to_end(MAX_JOIN_MESSAGE).await.map_err(|e| failed(&e))?;
+        let bytes = receive
+            .read_to_end(MAX_JOIN_MESSAGE)
+            .await
+            .map_err(|e| failed(&e))?;
         connection.close(0u32.into(), b"done");
         codec::decode::<JoinReply>(&bytes).map_err(|e| failed(&e))?
     }

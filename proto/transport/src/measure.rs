@@ -10,7 +10,12 @@ pub(crate) const NOISE: Duration = Duration::from_millis(5);
 
 /// Returns the shortest round trip of a connection, or zero on loopback.
 pub(crate) fn distance(connection: &Connection) -> Duration {
-    match connection.remote_address().ip().to_canonical().is_loopback() {
+    match connection
+        .remote_address()
+        .ip()
+        .to_canonical()
+        .is_loopback()
+    {
         true => Duration::ZERO,
         false => connection.stats().path.min_rtt,
     }
@@ -18,13 +23,21 @@ pub(crate) fn distance(connection: &Connection) -> Duration {
 
 /// Returns the time that a message and its response need if they are lost a few times. It is zero within a site.
 pub(crate) fn allowance(connection: &Connection) -> Duration {
-    if distance(connection) < NOISE { Duration::ZERO } else { 5 * connection.rtt() }
+    if distance(connection) < NOISE {
+        Duration::ZERO
+    } else {
+        5 * connection.rtt()
+    }
 }
 
 /// Returns what a connection has measured.
 pub fn path_of(connection: &Connection) -> Path {
     let stats = connection.stats().path;
-    let headers = if connection.remote_address().ip().to_canonical().is_ipv4() { 28 } else { 48 };
+    let headers = if connection.remote_address().ip().to_canonical().is_ipv4() {
+        28
+    } else {
+        48
+    };
     Path {
         round_trip_us: distance(connection).as_micros() as u64,
         recent_round_trip_us: stats.rtt.as_micros() as u64,

@@ -47,7 +47,10 @@ impl MemberErrors {
     pub(crate) fn record(&mut self, node: &NodeName, error: RpcError) {
         self.uncertain |= !did_nothing(error.code);
         let Some(word) = self.words.iter_mut().find(|w| w.node == *node) else {
-            return self.words.push(MemberError { node: node.clone(), error });
+            return self.words.push(MemberError {
+                node: node.clone(),
+                error,
+            });
         };
         if !is_no_response(error.code) || is_no_response(word.error.code) {
             word.error = error;
@@ -58,7 +61,10 @@ impl MemberErrors {
     pub(crate) fn take(&mut self, later: Self) {
         self.uncertain |= later.uncertain;
         self.forwarder = later.forwarder.or(self.forwarder.take());
-        later.words.into_iter().for_each(|word| self.record(&word.node, word.error));
+        later
+            .words
+            .into_iter()
+            .for_each(|word| self.record(&word.node, word.error));
     }
 
     /// Returns whether a member may have executed the request, or may still do so.
@@ -73,7 +79,10 @@ impl MemberErrors {
 
     /// Returns a member's error code, or `None` if the member was not tried.
     pub(crate) fn code_of(&self, node: &NodeName) -> Option<ErrorCode> {
-        self.words.iter().find(|w| w.node == *node).map(|w| w.error.code)
+        self.words
+            .iter()
+            .find(|w| w.node == *node)
+            .map(|w| w.error.code)
     }
 
     /// Records that a member forwards the request, so that its error is the leader's.
@@ -84,10 +93,9 @@ impl MemberErrors {
     /// Returns whether a leader hint from any member names `node`, or `node` speaks for the leader.
     pub(crate) fn is_named_as_leader(&self, node: &NodeName) -> bool {
         self.forwarder.as_ref() == Some(node)
-            || self
-                .words
-                .iter()
-                .any(|w| w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str()))
+            || self.words.iter().any(|w| {
+                w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str())
+            })
     }
 
     /// Returns whether all `members` have returned a non-transient error.
@@ -106,7 +114,10 @@ impl MemberErrors {
         match self.words.iter().max_by_key(|w| self.weight(w)) {
             None => RpcError::new(ErrorCode::Unreachable, "no metadata node is responding"),
             Some(only) if self.words.len() == 1 => only.error.clone(),
-            Some(most) => RpcError { reason: self.told(), ..most.error.clone() },
+            Some(most) => RpcError {
+                reason: self.told(),
+                ..most.error.clone()
+            },
         }
     }
 
@@ -142,10 +153,11 @@ impl MemberErrors {
             }
         }
         // Connection errors already start with the member's name and address.
-        let line = |(names, reason): (String, &str)| match reason.starts_with(&format!("{names} at ")) {
-            true => reason.to_string(),
-            false => format!("{names}: {reason}"),
-        };
+        let line =
+            |(names, reason): (String, &str)| match reason.starts_with(&format!("{names} at ")) {
+                true => reason.to_string(),
+                false => format!("{names}: {reason}"),
+            };
         told.into_iter().map(line).collect::<Vec<_>>().join("; ")
     }
 
@@ -162,7 +174,10 @@ impl MemberErrors {
 
 /// Returns whether this error code guarantees that the member has not executed the request and never will.
 fn did_nothing(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::NotLeader | ErrorCode::Busy | ErrorCode::Denied)
+    matches!(
+        code,
+        ErrorCode::NotLeader | ErrorCode::Busy | ErrorCode::Denied
+    )
 }
 
 fn is_no_response(code: ErrorCode) -> bool {
@@ -201,20 +216,34 @@ mod tests {
         use ErrorCode as E;
         // All members reject the request.
         let all = "metadata-1, metadata-2, metadata-3: not valid yet";
-        assert_eq!(said(&[DENIED; 3]).error(), error(E::Denied, all, "the clocks"));
+        assert_eq!(
+            said(&[DENIED; 3]).error(),
+            error(E::Denied, all, "the clocks")
+        );
         // An error that a member returned outranks a missing response, in any position.
         let first = "metadata-1: not valid yet; metadata-2, metadata-3: no answer within 1.5 s";
-        assert_eq!(said(&[DENIED, SILENT, SILENT]).error(), error(E::Denied, first, "the clocks"));
+        assert_eq!(
+            said(&[DENIED, SILENT, SILENT]).error(),
+            error(E::Denied, first, "the clocks")
+        );
         let last = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time; \
                     metadata-3: not valid yet";
-        assert_eq!(said(&[SILENT, LATE, DENIED]).error(), error(E::Denied, last, "the clocks"));
+        assert_eq!(
+            said(&[SILENT, LATE, DENIED]).error(),
+            error(E::Denied, last, "the clocks")
+        );
         // One member's rejection does not hide that the others have no leader.
-        let astray =
-            "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
-        assert_eq!(said(&[DENIED, ASTRAY, SILENT]).error(), error(E::NotLeader, astray, ""));
+        let astray = "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
+        assert_eq!(
+            said(&[DENIED, ASTRAY, SILENT]).error(),
+            error(E::NotLeader, astray, "")
+        );
         // The leader's error has the highest priority.
         let leads = "metadata-1: not valid yet; metadata-2, metadata-3: does not lead";
-        assert_eq!(said(&[DENIED, FOLLOWS, FOLLOWS]).error(), error(E::Denied, leads, "the clocks"));
+        assert_eq!(
+            said(&[DENIED, FOLLOWS, FOLLOWS]).error(),
+            error(E::Denied, leads, "the clocks")
+        );
         // On a tie, the later error wins.
         let late = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time";
         assert_eq!(said(&[SILENT, LATE]).error(), error(E::Timeout, late, ""));
@@ -222,7 +251,10 @@ mod tests {
 
     #[test]
     fn single_error_is_unchanged_and_none_means_unreachable() {
-        assert_eq!(said(&[DENIED]).error(), error(ErrorCode::Denied, "not valid yet", "the clocks"));
+        assert_eq!(
+            said(&[DENIED]).error(),
+            error(ErrorCode::Denied, "not valid yet", "the clocks")
+        );
         assert_eq!(
             MemberErrors::default().error(),
             error(ErrorCode::Unreachable, "no metadata node is responding", "")
@@ -232,7 +264,10 @@ mod tests {
     #[test]
     fn a_reason_that_names_its_member_is_not_named_twice() {
         let at = |reason| (ErrorCode::Unreachable, reason, "");
-        let (one, two) = ("metadata-1 at 10.0.0.1:7001: gone", "metadata-2 at 10.0.0.2:7001: gone");
+        let (one, two) = (
+            "metadata-1 at 10.0.0.1:7001: gone",
+            "metadata-2 at 10.0.0.2:7001: gone",
+        );
         assert_eq!(said(&[at(one), at(two)]).told(), format!("{one}; {two}"));
     }
 
@@ -240,9 +275,13 @@ mod tests {
     fn deadline_error_describes_the_cluster() {
         let majority = "check that a majority of the metadata nodes is up";
         let expected = "the metadata nodes have no leader; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
-        assert_eq!(said(&[SILENT, ASTRAY]).deadline_error(), error(ErrorCode::NoQuorum, expected, majority));
+        assert_eq!(
+            said(&[SILENT, ASTRAY]).deadline_error(),
+            error(ErrorCode::NoQuorum, expected, majority)
+        );
         let addresses = "check the addresses in the configuration, that the metadata nodes are up, and that no firewall blocks UDP";
-        let expected = "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
+        let expected =
+            "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
         assert_eq!(
             said(&[SILENT, SILENT]).deadline_error(),
             error(ErrorCode::Unreachable, expected, addresses)
@@ -276,7 +315,10 @@ mod tests {
         let mut words = said(&[DENIED, ASTRAY, SILENT]);
         words.take(said(&[SILENT, DENIED, LATE]));
         let expected = "metadata-1, metadata-2: not valid yet; metadata-3: did not answer in time";
-        assert_eq!(words.error(), error(ErrorCode::Denied, expected, "the clocks"));
+        assert_eq!(
+            words.error(),
+            error(ErrorCode::Denied, expected, "the clocks")
+        );
         assert_eq!(words.count(), 3);
         assert_eq!(words.code_of(&name(2)), Some(ErrorCode::Timeout));
         assert_eq!(words.code_of(&name(3)), None);

@@ -97,7 +97,15 @@ impl Members {
         endpoint.also_at(&seeds);
         let known = RwLock::new(Arc::new(KnownMembers::new(seeds.clone())));
         let (leader, next) = Default::default();
-        Self { endpoint, seeds, seeds_compared: Once::new(), known, leader, routing: Mutex::default(), next }
+        Self {
+            endpoint,
+            seeds,
+            seeds_compared: Once::new(),
+            known,
+            leader,
+            routing: Mutex::default(),
+            next,
+        }
     }
 
     fn routing(&self) -> MutexGuard<'_, Routing> {
@@ -105,7 +113,11 @@ impl Members {
     }
 
     fn route_at(&self, member: &Target) -> Route {
-        if self.routing().through.as_ref() == Some(&member.node) { Route::ToLeader } else { Route::Direct }
+        if self.routing().through.as_ref() == Some(&member.node) {
+            Route::ToLeader
+        } else {
+            Route::Direct
+        }
     }
 
     async fn ask(
@@ -119,15 +131,26 @@ impl Members {
             Route::ToLeader => self.endpoint.allowance(&self.known().targets),
             Route::Direct => Duration::ZERO,
         };
-        self.endpoint.open_by(route, member, request, timeout + onwards).await?.finish().await
+        self.endpoint
+            .open_by(route, member, request, timeout + onwards)
+            .await?
+            .finish()
+            .await
     }
 
     /// Sorts indexes of `members` by distance. Equally near members keep their order.
-    async fn nearest_first(&self, members: &[Target], indexes: Vec<usize>, deadline: Instant) -> Vec<usize> {
+    async fn nearest_first(
+        &self,
+        members: &[Target],
+        indexes: Vec<usize>,
+        deadline: Instant,
+    ) -> Vec<usize> {
         let numbered = Vec::from_iter(indexes.iter().map(|&at| (at, &members[at])));
         let sorting = self.endpoint.nearest_first(numbered, |(_, member)| *member);
         let sorted = tokio::time::timeout(left(deadline) / 2, sorting).await;
-        sorted.map_or(indexes, |sorted| sorted.into_iter().map(|(at, _)| at).collect())
+        sorted.map_or(indexes, |sorted| {
+            sorted.into_iter().map(|(at, _)| at).collect()
+        })
     }
 
     /// Returns the member with which a round starts.
@@ -136,15 +159,26 @@ impl Members {
         // A near member that is cut off from the leader would serve an outdated map without an error.
         let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
         if self.routing().expires.is_none_or(is_due) {
-            *self.routing() = Routing { through: None, expires: Some(Instant::now() + REROUTE_EVERY) };
+            *self.routing() = Routing {
+                through: None,
+                expires: Some(Instant::now() + REROUTE_EVERY),
+            };
         } else if self.endpoint.pool.distance(&members[last]).is_some() {
             return last;
         }
-        self.nearest_first(members, (last..members.len()).chain(0..last).collect(), deadline).await[0]
+        self.nearest_first(
+            members,
+            (last..members.len()).chain(0..last).collect(),
+            deadline,
+        )
+        .await[0]
     }
 
     fn known(&self) -> Arc<KnownMembers> {
-        self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.known
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Returns the known members, followed by any fallback seeds.
@@ -231,20 +265,30 @@ impl Members {
     }
 
     /// Makes exactly one attempt, at the last known leader. Does not follow leader hints.
-    pub async fn call_once(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
+    pub async fn call_once(
+        &self,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Response, RpcError> {
         let known = self.known();
         let at = self.leader.load(Ordering::Relaxed) % known.targets.len();
         let member = &known.targets[at];
-        let answer =
-            self.ask(self.route_at(member), member, request, timeout).await.map(|reply| reply.response);
+        let answer = self
+            .ask(self.route_at(member), member, request, timeout)
+            .await
+            .map(|reply| reply.response);
         answer.inspect_err(|error| self.skip_if_timed_out(error, at, known.targets.len()))
     }
 
     /// After a timeout at the presumed leader, makes the next call start with a different member.
     fn skip_if_timed_out(&self, error: &RpcError, at: usize, members: usize) {
         if error.code == ErrorCode::Timeout {
-            let _ =
-                self.leader.compare_exchange(at, (at + 1) % members, Ordering::Relaxed, Ordering::Relaxed);
+            let _ = self.leader.compare_exchange(
+                at,
+                (at + 1) % members,
+                Ordering::Relaxed,
+                Ordering::Relaxed,
+            );
         }
     }
 
@@ -257,7 +301,11 @@ impl Members {
     ) -> Result<Reply, RpcError> {
         let missing = || RpcError::not_found(format!("metadata node {name} among the members"));
         let members = self.known();
-        let member = members.targets.iter().find(|m| m.node == *name).ok_or_else(missing)?;
+        let member = members
+            .targets
+            .iter()
+            .find(|m| m.node == *name)
+            .ok_or_else(missing)?;
         self.endpoint.ask(member, request, timeout).await
     }
 
@@ -288,29 +336,51 @@ impl Members {
 
     /// Retries until there is a response or a final error, every member has rejected the request, or
     /// `deadline` passes. Safe for reads, and for commands that carry a request id.
-    pub async fn call_until(&self, request: &Request, deadline: Instant) -> Result<Response, RpcError> {
-        self.try_until(request, deadline).await.map_err(|refused| refused.error)
+    pub async fn call_until(
+        &self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, RpcError> {
+        self.try_until(request, deadline)
+            .await
+            .map_err(|refused| refused.error)
     }
 
     /// Like [`Self::call_until`], but also reports whether a failed request may have taken effect.
-    pub async fn try_until(&self, request: &Request, deadline: Instant) -> Result<Response, Refused> {
+    pub async fn try_until(
+        &self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Refused> {
         let mut pause = FIRST_PAUSE;
         let mut said = MemberErrors::default();
         loop {
-            match self.round(request, deadline.min(Instant::now() + CALL_TIMEOUT)).await {
+            match self
+                .round(request, deadline.min(Instant::now() + CALL_TIMEOUT))
+                .await
+            {
                 Ok(reply) => return Ok(reply.response),
                 Err(RoundError::Verdict(error, words)) => {
                     let may_have_effect = said.is_uncertain() || words.is_uncertain();
-                    return Err(Refused { error, may_have_effect });
+                    return Err(Refused {
+                        error,
+                        may_have_effect,
+                    });
                 }
                 Err(RoundError::Each(words)) if words.is_final(self.known().targets.len()) => {
                     let may_have_effect = said.is_uncertain() || words.is_uncertain();
-                    return Err(Refused { error: words.error(), may_have_effect });
+                    return Err(Refused {
+                        error: words.error(),
+                        may_have_effect,
+                    });
                 }
                 Err(RoundError::Each(words)) => said.take(words),
             }
             if left(deadline) <= pause {
-                return Err(Refused { error: said.deadline_error(), may_have_effect: true });
+                return Err(Refused {
+                    error: said.deadline_error(),
+                    may_have_effect: true,
+                });
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -319,13 +389,21 @@ impl Members {
 
     /// Sends a request that needs no leader to the nearest members, in turn. Tries the next member after an error
     /// that may be local to one.
-    pub async fn call_any(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
+    pub async fn call_any(
+        &self,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Response, RpcError> {
         self.around(request, timeout, ErrorCode::is_own_view).await
     }
 
     /// Like `call_any`, but tries the next member after every error. For requests that any member can serve
     /// and that no member can reject on behalf of the others.
-    pub async fn call_around(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
+    pub async fn call_around(
+        &self,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Response, RpcError> {
         self.around(request, timeout, |_| true).await
     }
 
@@ -340,8 +418,13 @@ impl Members {
         let first = self.next.fetch_add(1, Ordering::Relaxed) % members.len();
         let (deadline, count) = (Instant::now() + timeout, known.targets.len());
         let mut said = MemberErrors::default();
-        let order =
-            self.nearest_first(members, (first..members.len()).chain(0..first).collect(), deadline).await;
+        let order = self
+            .nearest_first(
+                members,
+                (first..members.len()).chain(0..first).collect(),
+                deadline,
+            )
+            .await;
         let order = Vec::from_iter(order.into_iter().map(|at| &members[at]).chain(seeds));
         for (i, member) in order.into_iter().enumerate() {
             // Split the remaining time among the members not yet tried, so that an unresponsive one uses only
@@ -368,7 +451,11 @@ impl Members {
                 break;
             }
             let member = members[at].clone();
-            let route = if forwarder == Some(at) { Route::ToLeader } else { self.route_at(&member) };
+            let route = if forwarder == Some(at) {
+                Route::ToLeader
+            } else {
+                self.route_at(&member)
+            };
             let answer = self.ask(route, &member, request, time).await;
             if !answer.as_ref().is_err_and(|error| error.code.is_own_view()) {
                 self.leader.store(at, Ordering::Relaxed);
@@ -378,7 +465,9 @@ impl Members {
             }
             let error = match answer {
                 Ok(reply) => return Ok(reply),
-                Err(error) if !error.code.is_own_view() => return Err(RoundError::Verdict(error, said)),
+                Err(error) if !error.code.is_own_view() => {
+                    return Err(RoundError::Verdict(error, said));
+                }
                 Err(error) => error,
             };
             self.skip_if_timed_out(&error, at, members.len());
@@ -394,11 +483,17 @@ impl Members {
             // Stop if the leader is busy, because no other member can serve the call. A member counts as the
             // leader if another member has named it.
             let full = error.code == ErrorCode::Busy && said.is_named_as_leader(&member.node);
-            let hinted = members.iter().position(|m| Some(m.node.as_str()) == error.leader_name());
+            let hinted = members
+                .iter()
+                .position(|m| Some(m.node.as_str()) == error.leader_name());
             said.record(&member.node, error);
             let code_of = |to: usize| said.code_of(&members[to].node);
-            let lacks_leader =
-                |to: usize| matches!(code_of(to), Some(ErrorCode::NotLeader | ErrorCode::NoQuorum));
+            let lacks_leader = |to: usize| {
+                matches!(
+                    code_of(to),
+                    Some(ErrorCode::NotLeader | ErrorCode::NoQuorum)
+                )
+            };
             let is_distant = |to: usize| {
                 !members[to].address.is_loopback()
                     && (code_of(to) == Some(ErrorCode::Timeout)
@@ -415,9 +510,15 @@ impl Members {
                     Some(to)
                 }
                 _ => {
-                    let untried =
-                        (at..members.len()).chain(0..at).filter(|&to| code_of(to).is_none()).collect();
-                    let nearest = self.nearest_first(&members, untried, deadline).await.first().copied();
+                    let untried = (at..members.len())
+                        .chain(0..at)
+                        .filter(|&to| code_of(to).is_none())
+                        .collect();
+                    let nearest = self
+                        .nearest_first(&members, untried, deadline)
+                        .await
+                        .first()
+                        .copied();
                     // During an election, another round is better than waiting for a dead member.
                     nearest.filter(|&to| {
                         members[to].address.is_loopback()
@@ -433,7 +534,10 @@ impl Members {
 }
 
 fn targets(members: &[MetadataAddress]) -> Vec<Target> {
-    members.iter().map(|m| Target::metadata(&m.name, &m.address)).collect()
+    members
+        .iter()
+        .map(|m| Target::metadata(&m.name, &m.address))
+        .collect()
 }
 
 fn left(deadline: Instant) -> Duration {
@@ -443,7 +547,11 @@ fn left(deadline: Instant) -> Duration {
 /// Returns one member's share of the time `left`. `unasked` is the number of members still to try, including
 /// this one.
 fn share(left: Duration, unasked: usize) -> Duration {
-    if unasked > 1 { left - left / RESERVED_TIME_DIVISOR } else { left }
+    if unasked > 1 {
+        left - left / RESERVED_TIME_DIVISOR
+    } else {
+        left
+    }
 }
 
 #[cfg(test)]

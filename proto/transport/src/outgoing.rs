@@ -103,12 +103,20 @@ impl Endpoint {
         let _frame = Frame::with_peer(request.kind().as_str(), target.node.as_str());
         let opening = pin!(async {
             let connection = self.pool.get(target).await?;
-            let streams = connection.open_bi().await.map_err(|e| connection_error(target, &e))?;
+            let streams = connection
+                .open_bi()
+                .await
+                .map_err(|e| connection_error(target, &e))?;
             Ok::<_, RpcError>((connection, streams))
         });
-        let limit = if target.address.is_loopback() { timeout } else { timeout.max(MIN_DIAL) };
-        let (connection, (send, receive)) =
-            tokio::time::timeout(limit, opening).await.map_err(|_| late(target))??;
+        let limit = if target.address.is_loopback() {
+            timeout
+        } else {
+            timeout.max(MIN_DIAL)
+        };
+        let (connection, (send, receive)) = tokio::time::timeout(limit, opening)
+            .await
+            .map_err(|_| late(target))??;
         let mut frame = codec::encode_frame(request);
         if let Some(trace) = Carried::by(&span)
             && version(&connection) >= 2
@@ -119,7 +127,11 @@ impl Endpoint {
             frame = [&codec::FORWARD[..], &frame].concat();
         }
         let timeout = timeout + allowance(&connection);
-        let waits_for_raft = if target.role == Role::Metadata { MAX_REPLICATION } else { Duration::ZERO };
+        let waits_for_raft = if target.role == Role::Metadata {
+            MAX_REPLICATION
+        } else {
+            Duration::ZERO
+        };
         let awaited = Awaited {
             receive,
             prefix: Vec::new(),
@@ -127,8 +139,14 @@ impl Endpoint {
             deadline: started + timeout,
             trusted_until: started + timeout + waits_for_raft,
         };
-        let mut call =
-            Call { target: target.clone(), send, awaited, round_trip: connection.rtt(), _span: span, _frame };
+        let mut call = Call {
+            target: target.clone(),
+            send,
+            awaited,
+            round_trip: connection.rtt(),
+            _span: span,
+            _frame,
+        };
         call.write(frame.into()).await?;
         Ok(call)
     }
@@ -150,7 +168,9 @@ impl Awaited {
     async fn prefix(&mut self, target: &Target) -> Result<[u8; 4], RpcError> {
         loop {
             match self.prefix.first_chunk() {
-                Some(&codec::PROGRESS) if Instant::now() >= self.trusted_until => return Err(late(target)),
+                Some(&codec::PROGRESS) if Instant::now() >= self.trusted_until => {
+                    return Err(late(target));
+                }
                 Some(&codec::PROGRESS) => {
                     self.prefix.clear();
                     self.deadline = Instant::now() + self.timeout;
@@ -160,8 +180,9 @@ impl Awaited {
                 None => {}
             }
             let reading = read_part(&mut self.receive, 4 - self.prefix.len(), target);
-            let part =
-                tokio::time::timeout_at(self.deadline.into(), reading).await.map_err(|_| late(target))??;
+            let part = tokio::time::timeout_at(self.deadline.into(), reading)
+                .await
+                .map_err(|_| late(target))??;
             self.prefix.extend_from_slice(&part);
         }
     }
@@ -175,7 +196,12 @@ impl Call {
 
     /// Sends part of the request body.
     pub async fn write(&mut self, part: Bytes) -> Result<(), RpcError> {
-        let Self { target, send, awaited, .. } = self;
+        let Self {
+            target,
+            send,
+            awaited,
+            ..
+        } = self;
         awaited.trusted_until += Duration::from_secs_f64(part.len() as f64 / MIN_BYTES_PER_SECOND);
         let mut writing = pin!(send.write_chunk(part));
         let written = tokio::select! {
@@ -193,9 +219,15 @@ impl Call {
     pub async fn finish(mut self) -> Result<Reply, RpcError> {
         // The response is still readable if the peer has already stopped the stream.
         let _ = self.send.finish();
-        let Self { target, mut awaited, _span, _frame, .. } = self;
-        let length =
-            codec::check_frame_length(awaited.prefix(&target).await?).map_err(|e| malformed(&target, &e))?;
+        let Self {
+            target,
+            mut awaited,
+            _span,
+            _frame,
+            ..
+        } = self;
+        let length = codec::check_frame_length(awaited.prefix(&target).await?)
+            .map_err(|e| malformed(&target, &e))?;
         let reading = async {
             let mut bytes = Vec::with_capacity(length);
             let mut meter = Meter::default();
@@ -204,14 +236,24 @@ impl Call {
                 meter.add(part.len());
                 bytes.extend_from_slice(&part);
             }
-            codec::decode::<Result<Response, RpcError>>(&bytes).map_err(|e| malformed(&target, &e))?
+            codec::decode::<Result<Response, RpcError>>(&bytes)
+                .map_err(|e| malformed(&target, &e))?
         };
-        let response = progress::timeout(awaited.timeout, reading).await.map_err(|_| late(&target))??;
-        Ok(Reply { response, body: Body::new(awaited.receive) })
+        let response = progress::timeout(awaited.timeout, reading)
+            .await
+            .map_err(|_| late(&target))??;
+        Ok(Reply {
+            response,
+            body: Body::new(awaited.receive),
+        })
     }
 }
 
-async fn read_part(receive: &mut RecvStream, most: usize, target: &Target) -> Result<Bytes, RpcError> {
+async fn read_part(
+    receive: &mut RecvStream,
+    most: usize,
+    target: &Target,
+) -> Result<Bytes, RpcError> {
     match receive.read_chunk(most, true).await {
         Ok(Some(chunk)) => Ok(chunk.bytes),
         Ok(None) => Err(broken(target, &"the response is truncated")),
@@ -223,7 +265,10 @@ async fn read_part(receive: &mut RecvStream, most: usize, target: &Target) -> Re
 fn late(target: &Target) -> RpcError {
     RpcError::new(
         ErrorCode::Timeout,
-        format!("{} at {} did not respond in time", target.node, target.address),
+        format!(
+            "{} at {} did not respond in time",
+            target.node, target.address
+        ),
     )
 }
 
@@ -243,9 +288,12 @@ fn broken(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
 
 /// Reports an undecodable response as `Internal`: it is the fault of that peer, not of the request.
 fn malformed(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
-    RpcError::internal(format!("{} at {} sent an invalid response: {error}", target.node, target.address))
-        .hint(format!(
-            "if the node runs the first release (format 1), {}",
-            wmall_proto::release::MIGRATE_HINT
-        ))
+    RpcError::internal(format!(
+        "{} at {} sent an invalid response: {error}",
+        target.node, target.address
+    ))
+    .hint(format!(
+        "if the node runs the first release (format 1), {}",
+        wmall_proto::release::MIGRATE_HINT
+    ))
 }

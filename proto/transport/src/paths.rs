@@ -18,9 +18,23 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maps the distances that are about as short as the shortest to zero, and unknown ones to the maximum.
 fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
-    let nearest = distances.iter().flatten().min().copied().unwrap_or_default();
-    let rank = |distance| if distance <= nearest + nearest / 2 + NOISE { Duration::ZERO } else { distance };
-    distances.iter().map(|distance| distance.map_or(Duration::MAX, rank)).collect()
+    let nearest = distances
+        .iter()
+        .flatten()
+        .min()
+        .copied()
+        .unwrap_or_default();
+    let rank = |distance| {
+        if distance <= nearest + nearest / 2 + NOISE {
+            Duration::ZERO
+        } else {
+            distance
+        }
+    };
+    distances
+        .iter()
+        .map(|distance| distance.map_or(Duration::MAX, rank))
+        .collect()
 }
 
 impl Endpoint {
@@ -28,8 +42,12 @@ impl Endpoint {
     /// order. Unconnected nodes are dialled in parallel.
     pub async fn nearest_first<T>(&self, items: Vec<T>, target: fn(&T) -> &Target) -> Vec<T> {
         let targets = Vec::from_iter(items.iter().map(target));
-        if targets.iter().any(|target| self.pool.distance(target).is_none()) {
-            let _ = tokio::time::timeout(SURVEY_TIMEOUT, Box::pin(self.survey(targets.clone()))).await;
+        if targets
+            .iter()
+            .any(|target| self.pool.distance(target).is_none())
+        {
+            let _ =
+                tokio::time::timeout(SURVEY_TIMEOUT, Box::pin(self.survey(targets.clone()))).await;
         }
         let mut ranked = Vec::from_iter(std::iter::zip(self.remoteness(targets), items));
         ranked.sort_by_key(|(remoteness, _)| *remoteness);
@@ -39,12 +57,18 @@ impl Endpoint {
     /// Dials the targets that are not connected, in parallel. Returns once it is clear which are nearest, or that none
     /// responds.
     async fn survey(&self, targets: Vec<&Target>) {
-        let distances =
-            Vec::from_iter(targets.into_iter().map(|target| (target, self.pool.distance(target))));
+        let distances = Vec::from_iter(
+            targets
+                .into_iter()
+                .map(|target| (target, self.pool.distance(target))),
+        );
         let nearest = distances.iter().filter_map(|(_, distance)| *distance).min();
         let mut deadline = Instant::now();
         let mut dials = JoinSet::new();
-        for (target, _) in distances.into_iter().filter(|(_, distance)| distance.is_none()) {
+        for (target, _) in distances
+            .into_iter()
+            .filter(|(_, distance)| distance.is_none())
+        {
             // A dial that takes as long as a round trip to a connected node cannot lead to a nearer one.
             let started = self.pool.dial_in_background(target);
             let decided = nearest.map(|nearest| started + nearest + NOISE);
@@ -60,20 +84,29 @@ impl Endpoint {
             deadline = Instant::now() + NOISE;
         }
         if !dials.is_empty() {
-            let _ =
-                tokio::time::timeout_at(deadline, async { while dials.join_next().await.is_some() {} }).await;
+            let _ = tokio::time::timeout_at(deadline, async {
+                while dials.join_next().await.is_some() {}
+            })
+            .await;
         }
     }
 
     /// Returns a sort key for each target: zero for the nearest ones, and the maximum for those without a connection.
     pub fn remoteness<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> Vec<Duration> {
-        ranks(&Vec::from_iter(targets.into_iter().map(|target| self.pool.distance(target))))
+        ranks(&Vec::from_iter(
+            targets.into_iter().map(|target| self.pool.distance(target)),
+        ))
     }
 
     /// Returns the time to add to a timeout for the most distant target. It is zero within a site.
     pub fn allowance<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> Duration {
-        let remote = targets.into_iter().filter(|target| !target.address.is_loopback());
-        remote.filter_map(|target| Some(allowance(&self.pool.connected(target)?))).max().unwrap_or_default()
+        let remote = targets
+            .into_iter()
+            .filter(|target| !target.address.is_loopback());
+        remote
+            .filter_map(|target| Some(allowance(&self.pool.connected(target)?)))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Calls up to [`MAX_PROBED`] nodes in parallel, and returns the path to each that responds.
@@ -82,11 +115,22 @@ impl Endpoint {
         for (index, (role, node, address)) in nodes.into_iter().take(MAX_PROBED).enumerate() {
             let this = self.clone();
             probes.spawn(async move {
-                let target = Target { role, node, address };
+                let target = Target {
+                    role,
+                    node,
+                    address,
+                };
                 let request = MetadataRequest::GetTopology { known: u64::MAX }.into();
                 let response = this.call(&target, &request, PROBE_TIMEOUT).await;
                 let is_silent = response.is_err_and(|error| error.code == ErrorCode::Timeout);
-                (index, this.pool.connected(&target).filter(|_| !is_silent).as_ref().map(path_of))
+                (
+                    index,
+                    this.pool
+                        .connected(&target)
+                        .filter(|_| !is_silent)
+                        .as_ref()
+                        .map(path_of),
+                )
             });
         }
         let mut paths = probes.join_all().await;
@@ -106,6 +150,9 @@ mod tests {
             ranks(&[Some(ms(60)), Some(ms(1)), None, Some(ms(4))]),
             [ms(60), ms(0), Duration::MAX, ms(0)]
         );
-        assert_eq!(ranks(&[Some(ms(60)), Some(ms(75)), Some(ms(200))]), [ms(0), ms(0), ms(200)]);
+        assert_eq!(
+            ranks(&[Some(ms(60)), Some(ms(75)), Some(ms(200))]),
+            [ms(0), ms(0), ms(200)]
+        );
     }
 }

@@ -79,7 +79,8 @@ impl Pool {
         credentials: Arc<Credentials>,
         revoked: watch::Receiver<Arc<[Revocation]>>,
     ) -> Self {
-        let (resolver, slots, elsewhere) = (Resolver::default(), Mutex::default(), Mutex::default());
+        let (resolver, slots, elsewhere) =
+            (Resolver::default(), Mutex::default(), Mutex::default());
         Self {
             sockets,
             resolver,
@@ -106,9 +107,15 @@ impl Pool {
     /// dial failed.
     pub(crate) fn distance(&self, target: &Target) -> Option<Duration> {
         if target.address.is_loopback() {
-            return self.reached().get(target).is_none_or(|last| !last.has_failed).then_some(Duration::ZERO);
+            return self
+                .reached()
+                .get(target)
+                .is_none_or(|last| !last.has_failed)
+                .then_some(Duration::ZERO);
         }
-        self.connected(target).as_ref().map(crate::measure::distance)
+        self.connected(target)
+            .as_ref()
+            .map(crate::measure::distance)
     }
 
     /// Starts a dial unless one has started recently, and returns the start time.
@@ -125,9 +132,14 @@ impl Pool {
     }
 
     pub(crate) fn also_at(&self, targets: &[Target]) {
-        let mut elsewhere = self.elsewhere.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut elsewhere = self
+            .elsewhere
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         for target in targets {
-            let known = elsewhere.entry((target.role, target.node.clone())).or_default();
+            let known = elsewhere
+                .entry((target.role, target.node.clone()))
+                .or_default();
             if !known.contains(&target.address) {
                 known.push(target.address.clone());
             }
@@ -136,10 +148,19 @@ impl Pool {
 
     /// Returns the target's address, followed by its fallback addresses.
     fn addresses(&self, target: &Target) -> Vec<Address> {
-        let elsewhere = self.elsewhere.lock().unwrap_or_else(PoisonError::into_inner);
+        let elsewhere = self
+            .elsewhere
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let further = elsewhere.get(&(target.role, target.node.clone()));
-        let further = further.into_iter().flatten().filter(|address| **address != target.address);
-        std::iter::once(&target.address).chain(further).cloned().collect()
+        let further = further
+            .into_iter()
+            .flatten()
+            .filter(|address| **address != target.address);
+        std::iter::once(&target.address)
+            .chain(further)
+            .cloned()
+            .collect()
     }
 
     fn is_revoked(&self, peer: &Peer) -> bool {
@@ -151,7 +172,9 @@ impl Pool {
     pub(crate) fn drop_revoked(&self) {
         let slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         for slot in slots.values() {
-            let Ok(mut slot) = slot.try_lock() else { continue };
+            let Ok(mut slot) = slot.try_lock() else {
+                continue;
+            };
             if let Some(made) = slot.made.take_if(|m| self.is_revoked(&m.peer)) {
                 made.connection.close(CLOSED_REVOKED.into(), b"revoked");
             }
@@ -167,7 +190,10 @@ impl Pool {
     pub(crate) async fn get(self: &Arc<Self>, target: &Target) -> Result<Connection, RpcError> {
         let slot = {
             let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
-            slots.entry((target.node.clone(), target.address.clone())).or_default().clone()
+            slots
+                .entry((target.node.clone(), target.address.clone()))
+                .or_default()
+                .clone()
         };
         // The lock is held during the dial, so that concurrent callers share one attempt.
         let mut slot = slot.lock_owned().await;
@@ -179,7 +205,9 @@ impl Pool {
         if let Some((at, error)) = &slot.failed
             && at.elapsed() < BACKOFF
         {
-            return usable.map(|made| made.connection.clone()).ok_or(error.clone());
+            return usable
+                .map(|made| made.connection.clone())
+                .ok_or(error.clone());
         }
         // Dial in a separate task, so that it continues for later callers if this one times out.
         let (this, target) = (self.clone(), target.clone());
@@ -195,14 +223,27 @@ impl Pool {
     }
 
     /// Dials the target and stores the connection or the error in `slot`.
-    async fn fill(&self, slot: &mut Slot, target: &Target, generation: u64) -> Result<Connection, RpcError> {
+    async fn fill(
+        &self,
+        slot: &mut Slot,
+        target: &Target,
+        generation: u64,
+    ) -> Result<Connection, RpcError> {
         match self.dial(target, slot.answered).await {
             Ok((connection, peer)) => {
                 // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
                 let at = connection.remote_address();
                 let answered = Some(SocketAddr::new(at.ip().to_canonical(), at.port()));
-                let made = Some(PooledConnection { connection: connection.clone(), peer, generation });
-                *slot = Slot { made, failed: None, answered };
+                let made = Some(PooledConnection {
+                    connection: connection.clone(),
+                    peer,
+                    generation,
+                });
+                *slot = Slot {
+                    made,
+                    failed: None,
+                    answered,
+                };
                 Ok(connection)
             }
             Err(error) => {
@@ -210,7 +251,10 @@ impl Pool {
                 // Fall back to a connection from before the local certificate was renewed. It remains valid
                 // for a while.
                 slot.made.take_if(|made| !self.is_usable(made));
-                slot.made.as_ref().map(|made| made.connection.clone()).ok_or(error)
+                slot.made
+                    .as_ref()
+                    .map(|made| made.connection.clone())
+                    .ok_or(error)
             }
         }
     }
@@ -223,7 +267,14 @@ impl Pool {
         let (addresses, name) = (self.addresses(target), target.node.as_str());
         let is_meant = |connection: &Connection| self.verify_peer(target, connection);
         let places = (addresses.as_slice(), answered);
-        let dialling = dial(&self.resolver, &self.sockets, &*self.configure, places, name, is_meant);
+        let dialling = dial(
+            &self.resolver,
+            &self.sockets,
+            &*self.configure,
+            places,
+            name,
+            is_meant,
+        );
         dialling.await.map_err(|error| match error {
             DialError::Refused(error) => connection_error(target, &error),
             DialError::Stranger(error) => error,
@@ -238,13 +289,19 @@ impl Pool {
         let cluster = self.credentials.peer().cluster;
         let Some(peer) = peer_of(connection).filter(|p| p.cluster == cluster) else {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
-            return Err(denied(target, "its certificate belongs to a different cluster"));
+            return Err(denied(
+                target,
+                "its certificate belongs to a different cluster",
+            ));
         };
         if peer.role != target.role {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another role");
             return Err(denied(
                 target,
-                &format!("its certificate has the role {}, expected {}", peer.role, target.role),
+                &format!(
+                    "its certificate has the role {}, expected {}",
+                    peer.role, target.role
+                ),
             ));
         }
         if self.is_revoked(&peer) {
@@ -258,13 +315,18 @@ impl Pool {
 
 /// Returns the identity in the peer's certificate.
 pub(crate) fn peer_of(connection: &Connection) -> Option<Peer> {
-    let certificates =
-        connection.peer_identity()?.downcast::<Vec<rustls::pki_types::CertificateDer<'static>>>().ok()?;
+    let certificates = connection
+        .peer_identity()?
+        .downcast::<Vec<rustls::pki_types::CertificateDer<'static>>>()
+        .ok()?;
     Peer::of_certificate(certificates.first()?).ok()
 }
 
 fn unreachable(target: &Target, why: &str) -> RpcError {
-    RpcError::new(ErrorCode::Unreachable, format!("{} at {}: {why}", target.node, target.address))
+    RpcError::new(
+        ErrorCode::Unreachable,
+        format!("{} at {}: {why}", target.node, target.address),
+    )
 }
 
 fn denied(target: &Target, why: &str) -> RpcError {
@@ -285,13 +347,18 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
             Ok(CLOSED_REVOKED) => {
                 return RpcError::new(
                     ErrorCode::Denied,
-                    format!("{} at {}: our certificate was revoked", target.node, target.address),
+                    format!(
+                        "{} at {}: our certificate was revoked",
+                        target.node, target.address
+                    ),
                 )
                 .hint("ask an operator for a new token: `wmall node token create`");
             }
             Ok(CLOSED_TOO_MANY) => {
-                let reason =
-                    format!("{} at {} has reached its connection limit", target.node, target.address);
+                let reason = format!(
+                    "{} at {} has reached its connection limit",
+                    target.node, target.address
+                );
                 return RpcError::new(ErrorCode::Busy, reason)
                     .hint("stop other processes that use this certificate, then try again");
             }

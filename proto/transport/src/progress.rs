@@ -35,13 +35,20 @@ pub fn report() {
 
 fn report_at(at: Instant) {
     for scope in std::iter::successors(current().as_deref(), |scope| scope.outer.as_deref()) {
-        let mut last = scope.progress.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = scope
+            .progress
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         *last = Some(at).max(*last);
     }
 }
 
 /// Runs `work` until it finishes, or has reported no progress for `limit`.
-pub fn timeout<F: Future>(limit: Duration, work: F) -> impl Future<Output = Result<F::Output, Elapsed>> {
+pub fn timeout<F: Future>(
+    limit: Duration,
+    work: F,
+) -> impl Future<Output = Result<F::Output, Elapsed>> {
     let progress = Progress::default();
     let work = progress.track(work);
     async move { progress.timeout(limit, work).await }
@@ -66,7 +73,17 @@ impl Progress {
         // Each wrapper would otherwise double the size of the future.
         let work = Box::pin(work);
         let progress = self.clone();
-        async move { SCOPE.scope(Some(Arc::new(Scope { progress, outer: current() })), work).await }
+        async move {
+            SCOPE
+                .scope(
+                    Some(Arc::new(Scope {
+                        progress,
+                        outer: current(),
+                    })),
+                    work,
+                )
+                .await
+        }
     }
 
     /// Runs `work` until it finishes, or the group has made no progress for `limit`.
@@ -74,7 +91,8 @@ impl Progress {
         let mut work = std::pin::pin!(work);
         let mut since = Instant::now();
         loop {
-            let outcome = tokio::time::timeout(limit.saturating_sub(since.elapsed()), &mut work).await;
+            let outcome =
+                tokio::time::timeout(limit.saturating_sub(since.elapsed()), &mut work).await;
             match self.last() {
                 Some(last) if outcome.is_err() && last > since => since = last,
                 _ => return outcome,
@@ -88,7 +106,10 @@ impl Progress {
         let started = Instant::now();
         loop {
             let outcome = tokio::time::timeout(INTERVAL, &mut work).await;
-            self.last().filter(|last| *last > started).into_iter().for_each(report_at);
+            self.last()
+                .filter(|last| *last > started)
+                .into_iter()
+                .for_each(report_at);
             if let Ok(output) = outcome {
                 return output;
             }
@@ -127,9 +148,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_transfer_outlasts_all_enclosing_timeouts_and_a_trickle_does_not() {
-        let spawned = async { tokio::spawn(inherit(timeout(LIMIT, transfer_for_three_seconds(STEP)))).await };
+        let spawned =
+            async { tokio::spawn(inherit(timeout(LIMIT, transfer_for_three_seconds(STEP)))).await };
         assert!(matches!(timeout(LIMIT, spawned).await, Ok(Ok(Ok(())))));
-        assert!(timeout(LIMIT, transfer_for_three_seconds(100)).await.is_err());
+        assert!(
+            timeout(LIMIT, transfer_for_three_seconds(100))
+                .await
+                .is_err()
+        );
     }
 
     #[tokio::test]
@@ -137,7 +163,14 @@ mod tests {
         let group = Progress::default();
         let started = Instant::now();
         tokio::spawn(group.track(transfer_for_three_seconds(STEP)));
-        assert!(timeout(LIMIT, group.track(group.share(std::future::pending::<()>()))).await.is_err());
+        assert!(
+            timeout(
+                LIMIT,
+                group.track(group.share(std::future::pending::<()>()))
+            )
+            .await
+            .is_err()
+        );
         assert!(started.elapsed().as_secs() >= 5);
     }
 }

@@ -30,7 +30,10 @@ impl Rate {
     /// Returns the bucket's level at time `now`. Each millisecond adds one thousandth of the per-second rate.
     fn refilled(self, bucket: Bucket, now: Duration) -> u64 {
         let ms = u64::try_from(now.saturating_sub(bucket.at).as_millis()).unwrap_or(u64::MAX);
-        bucket.left.saturating_add(ms.saturating_mul(u64::from(self.a_second))).min(self.full())
+        bucket
+            .left
+            .saturating_add(ms.saturating_mul(u64::from(self.a_second)))
+            .min(self.full())
     }
 }
 
@@ -44,7 +47,10 @@ pub struct Rates<K> {
 impl<K: Ord + Clone> Rates<K> {
     /// Creates a rate limiter in which every bucket is full.
     pub fn new() -> Self {
-        Self { begun: Instant::now(), buckets: BTreeMap::new() }
+        Self {
+            begun: Instant::now(),
+            buckets: BTreeMap::new(),
+        }
     }
 
     /// Takes one token from the bucket of `who`. Returns false if the bucket is empty.
@@ -60,15 +66,23 @@ impl<K: Ord + Clone> Rates<K> {
 
     fn take_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
         if self.buckets.len() > PRUNE_THRESHOLD {
-            self.buckets.retain(|_, bucket| rate.refilled(*bucket, now) < rate.full());
+            self.buckets
+                .retain(|_, bucket| rate.refilled(*bucket, now) < rate.full());
         }
-        let new = Bucket { left: rate.full(), at: now };
+        let new = Bucket {
+            left: rate.full(),
+            at: now,
+        };
         let bucket = self.buckets.entry(who.clone()).or_insert(new);
         let left = rate.refilled(*bucket, now);
         // Advance only by whole milliseconds, so that the remaining fraction is credited later.
-        let at = bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
+        let at =
+            bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
         let taken = left >= 1000;
-        *bucket = Bucket { left: if taken { left - 1000 } else { left }, at };
+        *bucket = Bucket {
+            left: if taken { left - 1000 } else { left },
+            at,
+        };
         taken
     }
 }
@@ -83,10 +97,15 @@ impl<K: Ord + Clone> Default for Rates<K> {
 mod tests {
     use super::*;
 
-    const RATE: Rate = Rate { a_second: 10, burst: 3 };
+    const RATE: Rate = Rate {
+        a_second: 10,
+        burst: 3,
+    };
 
     fn granted(rates: &mut Rates<u8>, who: u8, ms: u64, tries: usize) -> usize {
-        (0..tries).filter(|_| rates.take_at(&who, RATE, Duration::from_millis(ms))).count()
+        (0..tries)
+            .filter(|_| rates.take_at(&who, RATE, Duration::from_millis(ms)))
+            .count()
     }
 
     #[test]
@@ -97,9 +116,19 @@ mod tests {
         assert_eq!(granted(&mut rates, 1, 99, 9), 0);
         assert_eq!(granted(&mut rates, 1, 100, 9), 1);
         assert_eq!(granted(&mut rates, 1, 350, 9), 2);
-        assert_eq!(granted(&mut rates, 1, 400, 9), 1, "what was left over counts");
-        assert_eq!(granted(&mut rates, 1, 100_000, 9), 3, "and no more than a burst is saved up");
-        let steady = (0..10_000u64).map(|ms| granted(&mut rates, 3, ms, 2)).sum::<usize>();
+        assert_eq!(
+            granted(&mut rates, 1, 400, 9),
+            1,
+            "what was left over counts"
+        );
+        assert_eq!(
+            granted(&mut rates, 1, 100_000, 9),
+            3,
+            "and no more than a burst is saved up"
+        );
+        let steady = (0..10_000u64)
+            .map(|ms| granted(&mut rates, 3, ms, 2))
+            .sum::<usize>();
         assert_eq!(steady, 3 + 99, "ten a second, from the first burst on");
     }
 
@@ -109,6 +138,10 @@ mod tests {
         for who in 0..2 * PRUNE_THRESHOLD as u32 {
             rates.take_at(&who, RATE, Duration::from_secs(u64::from(who)));
         }
-        assert!(rates.buckets.len() <= PRUNE_THRESHOLD + 1, "{}", rates.buckets.len());
+        assert!(
+            rates.buckets.len() <= PRUNE_THRESHOLD + 1,
+            "{}",
+            rates.buckets.len()
+        );
     }
 }

@@ -110,7 +110,15 @@ impl Renewal {
             RenewBy::Issuer(issuer, lifetime) => {
                 let peer = identity.peer();
                 let (role, node) = (peer.role, peer.node.clone());
-                issuer.answer(&csr, &Subject { role, node, lifetime: *lifetime, map_version: 0 })?
+                issuer.answer(
+                    &csr,
+                    &Subject {
+                        role,
+                        node,
+                        lifetime: *lifetime,
+                        map_version: 0,
+                    },
+                )?
             }
             RenewBy::Members(members) => {
                 let request = MetadataRequest::Renew { csr }.into();
@@ -132,7 +140,9 @@ impl Renewal {
     fn keep(&self, before: &Identity, issued: &IssuedCertificate) -> Result<Identity, RpcError> {
         let (peer, now) = (check(before, issued)?, now_ms());
         if peer.remaining(now).is_zero() {
-            return Err(clock_skew_error("has already expired according to the local clock"));
+            return Err(clock_skew_error(
+                "has already expired according to the local clock",
+            ));
         }
         let early = peer.is_ahead(now).then(|| {
             let seconds = peer.begins_ms.saturating_sub(now).div_ceil(1000);
@@ -152,8 +162,12 @@ impl Renewal {
             let former: Vec<&[u8]> = before.chain.iter().map(|der| &der[..]).collect();
             write_chain(&self.folder, FORMER_FILE, &former).map_err(RpcError::internal)?;
         }
-        write_chain(&self.folder, CERT_FILE, &[&issued.certificate, &issued.issuer])
-            .map_err(RpcError::internal)?;
+        write_chain(
+            &self.folder,
+            CERT_FILE,
+            &[&issued.certificate, &issued.issuer],
+        )
+        .map_err(RpcError::internal)?;
         match early {
             Some(error) => Err(error),
             None => Identity::load(&self.folder).map_err(RpcError::internal),
@@ -170,12 +184,17 @@ impl Renewal {
 
 /// Checks that the new certificate has the same CA and principal as the current one, and returns its subject.
 fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError> {
-    let wrong =
-        |what| RpcError::new(ErrorCode::BadRequest, format!("the new certificate has a different {what}"));
+    let wrong = |what| {
+        RpcError::new(
+            ErrorCode::BadRequest,
+            format!("the new certificate has a different {what}"),
+        )
+    };
     if issued.ca != before.ca.as_ref() {
         return Err(wrong("CA"));
     }
-    let peer = Peer::of_certificate(&issued.certificate.as_slice().into()).map_err(RpcError::internal)?;
+    let peer =
+        Peer::of_certificate(&issued.certificate.as_slice().into()).map_err(RpcError::internal)?;
     if peer.actor() != before.peer().actor() || peer.cluster != before.cluster() {
         return Err(wrong("holder"));
     }

@@ -28,7 +28,13 @@ pub struct Replier {
 
 impl Replier {
     pub(crate) fn new(send: SendStream, answers: Answers, reports_progress: bool) -> Self {
-        Self { send, answers, started: false, reports_progress, may_forward: false }
+        Self {
+            send,
+            answers,
+            started: false,
+            reports_progress,
+            may_forward: false,
+        }
     }
 
     /// Returns whether the caller asks a metadata follower to forward the call to its leader.
@@ -50,7 +56,8 @@ impl Replier {
                 if self.reports_progress && progress.last() > reported {
                     reported = progress.last();
                     // A caller that does not read must not hold up the work.
-                    let mut writing = std::pin::pin!(self.write(Bytes::from_static(&codec::PROGRESS)));
+                    let mut writing =
+                        std::pin::pin!(self.write(Bytes::from_static(&codec::PROGRESS)));
                     tokio::select! {
                         _ = &mut writing => {}
                         output = &mut work => {
@@ -91,7 +98,11 @@ impl Replier {
             return;
         }
         // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
-        if place.is_some() && tokio::time::timeout(limit, self.send.stopped()).await.is_err() {
+        if place.is_some()
+            && tokio::time::timeout(limit, self.send.stopped())
+                .await
+                .is_err()
+        {
             let _ = self.send.reset(NOT_READ.into());
         }
     }
@@ -104,7 +115,10 @@ impl Replier {
     /// Sends the response header. Send the body with [`Replier::write`], then call [`Replier::finish`].
     pub async fn start(&mut self, response: Response) -> Result<(), RpcError> {
         self.started = true;
-        self.write(Bytes::from(codec::encode_frame(&Ok::<_, RpcError>(response)))).await
+        self.write(Bytes::from(codec::encode_frame(&Ok::<_, RpcError>(
+            response,
+        ))))
+        .await
     }
 
     /// Sends part of the response body. Resets the stream if the caller reads nothing for `READER_STALL_TIMEOUT`.
@@ -120,8 +134,9 @@ impl Replier {
                 }
                 Err(_) => {
                     let _ = self.send.reset(NOT_READ.into());
-                    let reason =
-                        format!("the caller read nothing of the response for {READER_STALL_TIMEOUT:?}");
+                    let reason = format!(
+                        "the caller read nothing of the response for {READER_STALL_TIMEOUT:?}"
+                    );
                     return Err(RpcError::new(ErrorCode::Timeout, reason));
                 }
             }

@@ -24,7 +24,10 @@ struct TokenKey([u8; 32]);
 
 impl ResetSecret {
     pub(crate) fn of(identity: &Identity) -> Self {
-        Self(blake3::derive_key("wmall 2026-12 QUIC stateless reset", identity.key.secret_der()))
+        Self(blake3::derive_key(
+            "wmall 2026-12 QUIC stateless reset",
+            identity.key.secret_der(),
+        ))
     }
 
     /// Returns the endpoint configuration for a socket on `port`.
@@ -52,7 +55,11 @@ impl HmacKey for TokenKey {
         let expected = blake3::keyed_hash(&self.0, data);
         // `blake3::Hash` compares in constant time.
         let given = <[u8; blake3::OUT_LEN]>::try_from(signature).map_err(|_| CryptoError)?;
-        if expected == given { Ok(()) } else { Err(CryptoError) }
+        if expected == given {
+            Ok(())
+        } else {
+            Err(CryptoError)
+        }
     }
 }
 
@@ -70,7 +77,11 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(20);
 
     fn runtime() -> tokio::runtime::Runtime {
-        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
+        tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap()
     }
 
     /// The server stops without closing its connections, as if killed, and restarts at the same address.
@@ -80,8 +91,13 @@ mod tests {
         let server = cluster.identity(Role::Metadata, "metadata-1");
         let user = cluster.identity(Role::Client, "user");
         let killed = runtime();
-        let member = killed.block_on(async { serve(&server, FixedResponder::new(Ok(Response::Done))) });
-        let target = Target { role: Role::Metadata, node: member.name, address: member.address };
+        let member =
+            killed.block_on(async { serve(&server, FixedResponder::new(Ok(Response::Done))) });
+        let target = Target {
+            role: Role::Metadata,
+            node: member.name,
+            address: member.address,
+        };
         runtime().block_on(async {
             let client = Endpoint::client(&user).unwrap();
             client.call(&target, &STATUS, LIMIT).await.unwrap();
@@ -98,7 +114,9 @@ mod tests {
             };
             let again = tokio::time::timeout(LIMIT, again).await.unwrap();
             tokio::spawn(async move { again.serve(FixedResponder::new(Ok(Response::Done))).await });
-            let ended = tokio::time::timeout(LIMIT, connection.closed()).await.unwrap();
+            let ended = tokio::time::timeout(LIMIT, connection.closed())
+                .await
+                .unwrap();
             assert_eq!(ended, quinn::ConnectionError::Reset);
         });
     }

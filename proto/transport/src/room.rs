@@ -32,16 +32,29 @@ impl<K> Clone for Room<K> {
 impl<K: Ord + Clone> Room<K> {
     /// Creates a budget with nothing reserved.
     pub fn new(bounds: Bounds) -> Self {
-        Self(Arc::new(Shared { ledger: Mutex::new(Ledger::new(bounds)), given: Notify::new() }))
+        Self(Arc::new(Shared {
+            ledger: Mutex::new(Ledger::new(bounds)),
+            given: Notify::new(),
+        }))
     }
 
     /// Returns an empty reservation for `who`, which can be grown later.
     pub fn place(&self, who: K, privileged: bool) -> Reservation<K> {
-        Reservation { shared: self.0.clone(), who, privileged, taken: Mutex::default() }
+        Reservation {
+            shared: self.0.clone(),
+            who,
+            privileged,
+            taken: Mutex::default(),
+        }
     }
 
     /// Reserves `amount`, or fails immediately if that would exceed a limit.
-    pub fn try_take(&self, who: K, privileged: bool, amount: u64) -> Result<Reservation<K>, Refusal> {
+    pub fn try_take(
+        &self,
+        who: K,
+        privileged: bool,
+        amount: u64,
+    ) -> Result<Reservation<K>, Refusal> {
         let place = self.place(who, privileged);
         place.grow(amount).map(|()| place)
     }
@@ -104,7 +117,10 @@ impl<K: Ord + Clone> Reservation<K> {
 
     /// Reserves `amount` more, or fails if that would exceed a limit.
     pub fn grow(&self, amount: u64) -> Result<(), Refusal> {
-        let more = self.shared.ledger().take(&self.who, self.privileged, amount)?;
+        let more = self
+            .shared
+            .ledger()
+            .take(&self.who, self.privileged, amount)?;
         self.add(more);
         Ok(())
     }
@@ -141,7 +157,13 @@ impl<K: Ord + Clone> Drop for Reservation<K> {
 mod tests {
     use super::*;
 
-    const BOUNDS: Bounds = Bounds { room: 100, most: 60, kept: 30, first: 10, reserve: 20 };
+    const BOUNDS: Bounds = Bounds {
+        room: 100,
+        most: 60,
+        kept: 30,
+        first: 10,
+        reserve: 20,
+    };
 
     #[tokio::test]
     async fn waiter_gets_released_capacity() {
@@ -150,9 +172,18 @@ mod tests {
         let second = room.try_take("b", false, 30).unwrap();
         assert_eq!(second.grow(1), Err(Refusal::All));
         let limit = Duration::from_secs(10);
-        let (taken, ()) = tokio::join!(room.take("b", false, 20, limit), async move { drop(first) });
+        let (taken, ()) =
+            tokio::join!(room.take("b", false, 20, limit), async move { drop(first) });
         assert_eq!((taken.unwrap().size(), second.size()), (20, 30));
-        assert_eq!(room.standing(&"b"), Standing { own: 30, room: 30, reserve: 0 }, "and gives it back");
+        assert_eq!(
+            room.standing(&"b"),
+            Standing {
+                own: 30,
+                room: 30,
+                reserve: 0
+            },
+            "and gives it back"
+        );
         let never = room.take("b", false, 31, Duration::from_millis(1)).await;
         assert_eq!(never.err(), Some(Refusal::Own));
         second.force(200);

@@ -92,9 +92,14 @@ impl Endpoint {
             let anonymous = IpAddr::from([0; 4]);
             let handshakes = self.holders.handshakes();
             let is_quiet = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
-            let unvalidated = is_quiet.then(|| handshakes.try_take(anonymous, false, 1).ok()).flatten();
-            let Some(incoming) = (if unvalidated.is_some() { Some(incoming) } else { validated(incoming) })
-            else {
+            let unvalidated = is_quiet
+                .then(|| handshakes.try_take(anonymous, false, 1).ok())
+                .flatten();
+            let Some(incoming) = (if unvalidated.is_some() {
+                Some(incoming)
+            } else {
+                validated(incoming)
+            }) else {
                 continue;
             };
             let Some(tls) = &self.server_tls else { return };
@@ -114,25 +119,37 @@ impl Endpoint {
                 let from = source(incoming.remote_address().ip());
                 let place = match unvalidated {
                     Some(place) => Ok(place),
-                    None => serving.holders.handshakes().take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT).await,
+                    None => {
+                        serving
+                            .holders
+                            .handshakes()
+                            .take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT)
+                            .await
+                    }
                 };
-                let Ok(shaking) = place else { return incoming.refuse() };
+                let Ok(shaking) = place else {
+                    return incoming.refuse();
+                };
                 match incoming.accept_with(Arc::new(config)) {
-                    Ok(connecting) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await {
-                        Ok(Ok(connection)) => {
-                            drop(shaking);
-                            serving.connection(connection).await;
+                    Ok(connecting) => {
+                        match tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await {
+                            Ok(Ok(connection)) => {
+                                drop(shaking);
+                                serving.connection(connection).await;
+                            }
+                            // The client dialled several nodes, and has finished with a nearer one.
+                            Ok(Err(ConnectionError::ConnectionClosed(close)))
+                                if close.error_code == TransportErrorCode::APPLICATION_ERROR => {}
+                            Ok(Err(error)) => tracing::info!(
+                                name: "a_handshake_failed",
+                                %error,
+                                "handshake failed"
+                            ),
+                            Err(_) => {
+                                tracing::info!(name: "a_handshake_took_too_long", "handshake timed out")
+                            }
                         }
-                        // The client dialled several nodes, and has finished with a nearer one.
-                        Ok(Err(ConnectionError::ConnectionClosed(close)))
-                            if close.error_code == TransportErrorCode::APPLICATION_ERROR => {}
-                        Ok(Err(error)) => tracing::info!(
-                            name: "a_handshake_failed",
-                            %error,
-                            "handshake failed"
-                        ),
-                        Err(_) => tracing::info!(name: "a_handshake_took_too_long", "handshake timed out"),
-                    },
+                    }
                     Err(error) => tracing::info!(
                         name: "a_connection_was_refused",
                         %error,
@@ -289,9 +306,21 @@ async fn serve_call<H: Handler>(
     caller: Caller,
     handler: Arc<H>,
 ) {
-    let Caller { peer, client, _place } = caller;
-    let reading = replier.reporting(progress::timeout(HEADER_TIMEOUT, read_request(&mut receive, &client)));
-    let Header { request, memory: _memory, trace, may_forward } = match reading.await {
+    let Caller {
+        peer,
+        client,
+        _place,
+    } = caller;
+    let reading = replier.reporting(progress::timeout(
+        HEADER_TIMEOUT,
+        read_request(&mut receive, &client),
+    ));
+    let Header {
+        request,
+        memory: _memory,
+        trace,
+        may_forward,
+    } = match reading.await {
         Ok(Ok(request)) => request,
         Ok(Err(error)) => return replier.send(Err(error)).await,
         Err(_) => return,
@@ -309,7 +338,12 @@ async fn serve_call<H: Handler>(
     let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
     let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
     // A handler's future is kilobytes large. Boxing it avoids a copy for each future that wraps it.
-    let handling = Box::pin(handler.handle(Incoming { peer, request, body: Body::new(receive), replier }));
+    let handling = Box::pin(handler.handle(Incoming {
+        peer,
+        request,
+        body: Body::new(receive),
+        replier,
+    }));
     handling.instrument(span).instrument(about).await;
 }
 
@@ -329,17 +363,29 @@ struct Header {
 async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Header, RpcError> {
     let bad = |why: String| RpcError::new(ErrorCode::BadRequest, why);
     let mut prefix = [0u8; 4];
-    receive.read_exact(&mut prefix).await.map_err(|e| bad(e.to_string()))?;
+    receive
+        .read_exact(&mut prefix)
+        .await
+        .map_err(|e| bad(e.to_string()))?;
     let may_forward = prefix == codec::FORWARD;
     if may_forward {
-        receive.read_exact(&mut prefix).await.map_err(|e| bad(e.to_string()))?;
+        receive
+            .read_exact(&mut prefix)
+            .await
+            .map_err(|e| bad(e.to_string()))?;
     }
     let mut trace = None;
     if prefix == codec::TRACED {
         let mut carried = [0u8; Carried::BYTES];
-        receive.read_exact(&mut carried).await.map_err(|e| bad(e.to_string()))?;
+        receive
+            .read_exact(&mut carried)
+            .await
+            .map_err(|e| bad(e.to_string()))?;
         trace = Some(Carried::from_bytes(carried));
-        receive.read_exact(&mut prefix).await.map_err(|e| bad(e.to_string()))?;
+        receive
+            .read_exact(&mut prefix)
+            .await
+            .map_err(|e| bad(e.to_string()))?;
     }
     let length = codec::check_frame_length(prefix).map_err(|e| bad(e.to_string()))?;
     let place = client.header();
@@ -349,11 +395,15 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
     while bytes.len() < length {
         if bytes.len() == room {
             let step = HEADER_STEP.min(length - room);
-            place.grow(step as u64).map_err(|refusal| client.header_limit_error(refusal))?;
+            place
+                .grow(step as u64)
+                .map_err(|refusal| client.header_limit_error(refusal))?;
             bytes.reserve_exact(step);
             room += step;
         }
-        let chunk = receive.read_chunk(length.min(room) - bytes.len(), true).await;
+        let chunk = receive
+            .read_chunk(length.min(room) - bytes.len(), true)
+            .await;
         match chunk.map_err(|e| bad(e.to_string()))? {
             Some(chunk) => {
                 meter.add(chunk.bytes.len());
@@ -363,7 +413,12 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
         }
     }
     let request = codec::decode(&bytes).map_err(|e| bad(e.to_string()))?;
-    Ok(Header { request, memory: place, trace, may_forward })
+    Ok(Header {
+        request,
+        memory: place,
+        trace,
+        may_forward,
+    })
 }
 
 #[cfg(test)]

@@ -32,8 +32,12 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
     tuning::take_large_datagrams(&mut config);
     let wrapped = TokioRuntime.wrap_udp_socket(socket.socket)?;
     let runtime = Arc::new(TokioRuntime);
-    let quinn =
-        quinn::Endpoint::new_with_abstract_socket(config, None, Arc::new(CompactSocket(wrapped)), runtime)?;
+    let quinn = quinn::Endpoint::new_with_abstract_socket(
+        config,
+        None,
+        Arc::new(CompactSocket(wrapped)),
+        runtime,
+    )?;
     Ok((quinn, socket.buffer_bytes))
 }
 
@@ -52,7 +56,12 @@ impl Sockets {
 
     pub(crate) fn bind(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<Self> {
         let (main, buffer_bytes) = open(address, resets)?;
-        Ok(Self { main, buffer_bytes, other: Mutex::default(), resets })
+        Ok(Self {
+            main,
+            buffer_bytes,
+            other: Mutex::default(),
+            resets,
+        })
     }
 
     /// Returns whether the kernel granted smaller socket buffers than are needed under load.
@@ -74,14 +83,23 @@ impl Sockets {
         if let Some(other) = &*other {
             return Ok(other.clone());
         }
-        let any: IpAddr =
-            if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        Ok(other.insert(open(SocketAddr::new(any, 0), self.resets)?.0).clone())
+        let any: IpAddr = if peer.is_ipv4() {
+            Ipv4Addr::UNSPECIFIED.into()
+        } else {
+            Ipv6Addr::UNSPECIFIED.into()
+        };
+        Ok(other
+            .insert(open(SocketAddr::new(any, 0), self.resets)?.0)
+            .clone())
     }
 
     /// Closes all connections and waits for the peers to be notified.
     pub async fn close(&self) {
-        let other = self.other.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let other = self
+            .other
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         for endpoint in std::iter::once(&self.main).chain(&other) {
             endpoint.close(0u32.into(), b"closing");
         }

@@ -16,11 +16,19 @@ pub struct Target {
 impl Target {
     /// Returns the target for a data node.
     pub fn data(name: &NodeName, address: &Address) -> Self {
-        Self { role: Role::Data, node: name.clone(), address: address.clone() }
+        Self {
+            role: Role::Data,
+            node: name.clone(),
+            address: address.clone(),
+        }
     }
 
     /// Returns the target for a metadata node.
     pub fn metadata(name: &NodeName, address: &Address) -> Self {
-        Self { role: Role::Metadata, node: name.clone(), address: address.clone() }
+        Self {
+            role: Role::Metadata,
+            node: name.clone(),
+            address: address.clone(),
+        }
     }
 }

@@ -49,7 +49,9 @@ impl TestCluster {
     /// Issues an identity at time `now` and returns its directory.
     pub(crate) fn issue(&self, role: Role, name: &str, now: SystemTime) -> PathBuf {
         let folder = self.folder(name);
-        self.issuer().issue_at(&folder, &subject(role, name), now).unwrap();
+        self.issuer()
+            .issue_at(&folder, &subject(role, name), now)
+            .unwrap();
         folder
     }
 
@@ -60,7 +62,12 @@ impl TestCluster {
 }
 
 pub(crate) fn subject(role: Role, name: &str) -> Subject {
-    Subject { role, node: NodeName::new(name).unwrap(), lifetime: LIFE, map_version: 0 }
+    Subject {
+        role,
+        node: NodeName::new(name).unwrap(),
+        lifetime: LIFE,
+        map_version: 0,
+    }
 }
 
 pub(crate) fn loopback() -> SocketAddr {
@@ -75,7 +82,10 @@ pub(crate) struct FixedResponder {
 
 impl FixedResponder {
     pub(crate) fn new(answer: Result<Response, RpcError>) -> Arc<Self> {
-        Arc::new(Self { answer, asked: AtomicUsize::new(0) })
+        Arc::new(Self {
+            answer,
+            asked: AtomicUsize::new(0),
+        })
     }
 
     pub(crate) fn asked(&self) -> usize {
@@ -95,5 +105,8 @@ pub(crate) fn serve<H: Handler>(identity: &Identity, handler: Arc<H>) -> Metadat
     let endpoint = Endpoint::server(loopback(), identity).unwrap();
     let address = endpoint.address().unwrap().into();
     tokio::spawn(async move { endpoint.serve(handler).await });
-    MetadataAddress { name: identity.peer().node.clone(), address }
+    MetadataAddress {
+        name: identity.peer().node.clone(),
+        address,
+    }
 }

@@ -32,7 +32,9 @@ fn protocols() -> Vec<Vec<u8>> {
 
 /// Returns the version of the wire protocol that a connection has negotiated.
 pub(crate) fn version(connection: &quinn::Connection) -> u16 {
-    let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
+    let data = connection
+        .handshake_data()
+        .and_then(|data| data.downcast::<HandshakeData>().ok());
     match data.and_then(|data| data.protocol).as_deref() {
         Some(WIDE_AREA_ALPN) => 3,
         Some(TRACED_ALPN) => 2,
@@ -94,7 +96,10 @@ pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, 
 
 pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConfig>, TlsError> {
     let provider = Arc::new(provider());
-    let verifier = Arc::new(PinnedCa { fingerprint: ca_fingerprint, provider: provider.clone() });
+    let verifier = Arc::new(PinnedCa {
+        fingerprint: ca_fingerprint,
+        provider: provider.clone(),
+    });
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
@@ -123,13 +128,16 @@ impl ServerCertVerifier for PinnedCa {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         // Only metadata nodes may see join tokens, so reject any other role.
-        let peer =
-            Peer::of_certificate(end_entity).map_err(|_| CertificateError::ApplicationVerificationFailure)?;
+        let peer = Peer::of_certificate(end_entity)
+            .map_err(|_| CertificateError::ApplicationVerificationFailure)?;
         if peer.role != Role::Metadata {
             return Err(CertificateError::ApplicationVerificationFailure.into());
         }
         let pinned = |c: &&CertificateDer<'_>| wmall_proto::ChunkId::of(c).0 == self.fingerprint;
-        let ca = intermediates.iter().find(pinned).ok_or(CertificateError::UnknownIssuer)?;
+        let ca = intermediates
+            .iter()
+            .find(pinned)
+            .ok_or(CertificateError::UnknownIssuer)?;
         let roots = roots(&ca.clone().into_owned())?;
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, self.provider.clone())
             .build()
@@ -157,6 +165,8 @@ impl ServerCertVerifier for PinnedCa {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        self.provider
+            .signature_verification_algorithms
+            .supported_schemes()
     }
 }

@@ -58,7 +58,9 @@ pub(crate) fn first_window_of(own: u64, all: u64) -> u64 {
 /// Returns the window in bytes for an established connection, given that its principal has `own` connections
 /// and the server has `all`. A principal's connections get equal shares.
 pub(crate) fn window_of(own: u64, all: u64) -> u64 {
-    (FULL_WINDOW / own.max(1)).min(WINDOW_BUDGET / all.max(MIN_COUNTED_CONNECTIONS)).max(FIRST_WINDOW)
+    (FULL_WINDOW / own.max(1))
+        .min(WINDOW_BUDGET / all.max(MIN_COUNTED_CONNECTIONS))
+        .max(FIRST_WINDOW)
 }
 
 /// A UDP socket with the buffer size that the kernel granted.
@@ -78,7 +80,8 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
     if sockopt::set_socket_send_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
         sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER)?;
     }
-    let granted = sockopt::socket_recv_buffer_size(&socket)?.min(sockopt::socket_send_buffer_size(&socket)?);
+    let granted =
+        sockopt::socket_recv_buffer_size(&socket)?.min(sockopt::socket_send_buffer_size(&socket)?);
     if granted < SMALL_BUFFER {
         tracing::warn!(
             granted,
@@ -86,19 +89,28 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
             "small UDP buffers; raise net.core.rmem_max and net.core.wmem_max for full speed"
         );
     }
-    Ok(Socket { socket, buffer_bytes: granted })
+    Ok(Socket {
+        socket,
+        buffer_bytes: granted,
+    })
 }
 
 /// Binds a UDP socket. The IPv6 wildcard address is bound dual-stack regardless of the host's default, and
 /// falls back to the IPv4 wildcard on a host without IPv6.
 pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
-    let SocketAddr::V6(v6) = address else { return UdpSocket::bind(address) };
+    let SocketAddr::V6(v6) = address else {
+        return UdpSocket::bind(address);
+    };
     if !v6.ip().is_unspecified() {
         return UdpSocket::bind(address);
     }
     let both = || {
-        let socket =
-            rustix::net::socket_with(AddressFamily::INET6, SocketType::DGRAM, SocketFlags::CLOEXEC, None)?;
+        let socket = rustix::net::socket_with(
+            AddressFamily::INET6,
+            SocketType::DGRAM,
+            SocketFlags::CLOEXEC,
+            None,
+        )?;
         sockopt::set_ipv6_v6only(&socket, false)?;
         rustix::net::bind(&socket, &v6)?;
         Ok(UdpSocket::from(socket))
@@ -174,9 +186,18 @@ mod tests {
     fn windows_shrink_with_a_holder_s_connections_and_with_everybody_s() {
         const MIB: u64 = 1 << 20;
         let first = |own, all| first_window_of(own, all);
-        assert_eq!((first(0, 0), first(1, 1), first(1, 8)), (64 * MIB, 64 * MIB, 64 * MIB));
-        assert_eq!((first(2, 2), first(4, 4), first(8, 8)), (16 * MIB, 4 * MIB, MIB));
-        assert_eq!((first(16, 16), first(256, 256)), (FIRST_WINDOW, FIRST_WINDOW));
+        assert_eq!(
+            (first(0, 0), first(1, 1), first(1, 8)),
+            (64 * MIB, 64 * MIB, 64 * MIB)
+        );
+        assert_eq!(
+            (first(2, 2), first(4, 4), first(8, 8)),
+            (16 * MIB, 4 * MIB, MIB)
+        );
+        assert_eq!(
+            (first(16, 16), first(256, 256)),
+            (FIRST_WINDOW, FIRST_WINDOW)
+        );
         assert_eq!((first(1, 64), first(1, 1024)), (8 * MIB, MIB / 2));
         let of_one: u64 = (1..=256).map(|n| first(n, n)).sum();
         assert!(of_one < 2 * FULL_WINDOW + 256 * FIRST_WINDOW, "{of_one}");
@@ -185,9 +206,18 @@ mod tests {
     #[test]
     fn windows_that_are_measured_again_are_equal_shares_and_whole_when_the_others_are_gone() {
         const MIB: u64 = 1 << 20;
-        assert_eq!((window_of(0, 0), window_of(1, 1), window_of(1, 8)), (64 * MIB, 64 * MIB, 64 * MIB));
-        assert_eq!((window_of(2, 2), window_of(4, 8), window_of(16, 16)), (32 * MIB, 16 * MIB, 4 * MIB));
-        assert_eq!((window_of(256, 256), window_of(1, 64)), (FIRST_WINDOW, 8 * MIB));
+        assert_eq!(
+            (window_of(0, 0), window_of(1, 1), window_of(1, 8)),
+            (64 * MIB, 64 * MIB, 64 * MIB)
+        );
+        assert_eq!(
+            (window_of(2, 2), window_of(4, 8), window_of(16, 16)),
+            (32 * MIB, 16 * MIB, 4 * MIB)
+        );
+        assert_eq!(
+            (window_of(256, 256), window_of(1, 64)),
+            (FIRST_WINDOW, 8 * MIB)
+        );
         for n in 1..=256 {
             assert!(n * window_of(n, n) <= FULL_WINDOW, "{n}");
         }

@@ -15,7 +15,10 @@ fn main() {
     let mut args = std::env::args().skip(1);
     let config = args.next().expect("a configuration");
     let (config, faults) = (Path::new(&config), args.collect::<Vec<_>>());
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     if config.ends_with("validator.toml") {
         runtime.block_on(validator(config, &faults));
     } else {

@@ -24,29 +24,53 @@ struct Net {
 
 impl Net {
     fn up(members: usize, options: &[&str]) -> Self {
-        let (count, chain) = (members.to_string(), ["--validators", "4", "--segment-blocks", "20"]);
-        let cluster =
-            Cluster::up_with(&[&["--metadata", &count, "--snapshot-blocks", "20"], options, &chain].concat());
-        let id = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap().id();
+        let (count, chain) = (
+            members.to_string(),
+            ["--validators", "4", "--segment-blocks", "20"],
+        );
+        let cluster = Cluster::up_with(
+            &[
+                &["--metadata", &count, "--snapshot-blocks", "20"],
+                options,
+                &chain,
+            ]
+            .concat(),
+        );
+        let id = GenesisFiles::new(&cluster.folder().join("genesis"))
+            .load()
+            .unwrap()
+            .id();
         let [long, short] = [wmall_archive::long_bucket, wmall_archive::short_bucket]
             .map(|name| name(&id).unwrap().to_string());
         let members = (1..=members).map(|n| format!("metadata-{n}")).collect();
-        Self { cluster, members, long, short, told: BTreeMap::new() }
+        Self {
+            cluster,
+            members,
+            long,
+            short,
+            told: BTreeMap::new(),
+        }
     }
 
     fn each(&self, verb: &str, nodes: &[impl AsRef<str> + Sync]) {
         std::thread::scope(|scope| {
-            nodes.iter().for_each(|node| drop(scope.spawn(|| self.cluster.devnet(verb, node.as_ref(), &[]))));
+            nodes.iter().for_each(|node| {
+                drop(scope.spawn(|| self.cluster.devnet(verb, node.as_ref(), &[])))
+            });
         });
     }
 
     fn wait_all(&self, holds: impl Fn(&Value) -> bool) {
-        VALIDATORS.iter().for_each(|validator| wait_for(&self.cluster, validator, &holds));
+        VALIDATORS
+            .iter()
+            .for_each(|validator| wait_for(&self.cluster, validator, &holds));
     }
 
     /// Waits until every validator has adopted the archive's blocks.
     fn wait_adopted(&self) {
-        self.wait_all(|v| v["final_height"].as_u64() >= Some(self.top()) && v["adopting_height"].is_null());
+        self.wait_all(|v| {
+            v["final_height"].as_u64() >= Some(self.top()) && v["adopting_height"].is_null()
+        });
     }
 
     fn top(&self) -> u64 {
@@ -56,7 +80,11 @@ impl Net {
     fn pay(&mut self) {
         let (_, at) = grow_to(&self.cluster, 0);
         let hash = self.cluster.json(&["chain", "block", &at.to_string()])["hash"].clone();
-        assert_eq!(self.told.insert(at, hash), None, "a second block {at} is final");
+        assert_eq!(
+            self.told.insert(at, hash),
+            None,
+            "a second block {at} is final"
+        );
     }
 
     /// Submits transactions until the chain is past height `blocks`, then waits until all blocks are
@@ -69,12 +97,21 @@ impl Net {
     }
 
     fn wait_archived(&self) {
-        self.wait_all(|v| v["persisted_height"] == v["height"] && v["height"].as_u64() >= Some(self.top()));
+        self.wait_all(|v| {
+            v["persisted_height"] == v["height"] && v["height"].as_u64() >= Some(self.top())
+        });
     }
 
     fn findings(&self) -> BTreeMap<String, Value> {
-        let all = self.cluster.json_any(&["health"]).as_array().cloned().unwrap_or_default();
-        all.into_iter().map(|finding| (finding["code"].as_str().unwrap().into(), finding)).collect()
+        let all = self
+            .cluster
+            .json_any(&["health"])
+            .as_array()
+            .cloned()
+            .unwrap_or_default();
+        all.into_iter()
+            .map(|finding| (finding["code"].as_str().unwrap().into(), finding))
+            .collect()
     }
 
     fn wait_finding(&self, code: &str) -> Value {
@@ -92,23 +129,39 @@ impl Net {
 
     fn copy(from: &Path, to: &Path) {
         let _ = std::fs::remove_dir_all(to);
-        assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+        assert!(
+            Command::new("cp")
+                .arg("-a")
+                .args([from, to])
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     fn back_up_validators(&self) {
         self.each("stop", &VALIDATORS);
-        VALIDATORS.iter().for_each(|v| Self::copy(&self.data(v), &self.data(v).with_extension("backup")));
+        VALIDATORS
+            .iter()
+            .for_each(|v| Self::copy(&self.data(v), &self.data(v).with_extension("backup")));
         self.each("start", &VALIDATORS);
     }
 
     fn roll_back(&self, validators: &[&str]) {
         self.each("stop", validators);
-        validators.iter().for_each(|v| Self::copy(&self.data(v).with_extension("backup"), &self.data(v)));
+        validators
+            .iter()
+            .for_each(|v| Self::copy(&self.data(v).with_extension("backup"), &self.data(v)));
         self.each("start", validators);
     }
 
     fn back_up_metadata(&self) {
-        self.cluster.run(&["meta", "snapshot", "save", &self.cluster.path("metadata.snap")]);
+        self.cluster.run(&[
+            "meta",
+            "snapshot",
+            "save",
+            &self.cluster.path("metadata.snap"),
+        ]);
     }
 
     fn restore_metadata(&self) {
@@ -117,7 +170,11 @@ impl Net {
         for member in &self.members {
             std::fs::remove_dir_all(self.data(member)).unwrap();
             let config = self.cluster.node_config(member).display().to_string();
-            life = restore_member(&config, &self.cluster.path("metadata.snap"), life.as_deref());
+            life = restore_member(
+                &config,
+                &self.cluster.path("metadata.snap"),
+                life.as_deref(),
+            );
         }
         self.each("start", &self.members);
     }
@@ -126,25 +183,36 @@ impl Net {
     /// lost.
     fn allow_deletion(&self) {
         let allow = ["--config", &self.cluster.config(), "meta", "allow-deletion"];
-        wait_until("deletion may go on", LONG, || wmall(&allow).status.success());
+        wait_until("deletion may go on", LONG, || {
+            wmall(&allow).status.success()
+        });
     }
 
     /// Deletes the newest archive file of a kind and restarts a validator, which must notice the gap. Waits
     /// until that file, or a newer one, is in the store again.
     fn delete_newest(&self, kind: Kind, restarted: &str) {
-        let Some(name) = files(&self.cluster, &self.short, kind).pop() else { return };
-        let removed =
-            wmall(&["--config", &self.cluster.config(), "rm", "--purge", &format!("{}/{name}", self.short)]);
+        let Some(name) = files(&self.cluster, &self.short, kind).pop() else {
+            return;
+        };
+        let removed = wmall(&[
+            "--config",
+            &self.cluster.config(),
+            "rm",
+            "--purge",
+            &format!("{}/{name}", self.short),
+        ]);
         // The file may be gone already, since validators delete files that a newer one supersedes.
         assert!(
-            removed.status.success() || String::from_utf8_lossy(&removed.stderr).contains("not_found"),
+            removed.status.success()
+                || String::from_utf8_lossy(&removed.stderr).contains("not_found"),
             "{removed:?}"
         );
         self.each("stop", &[restarted]);
         self.each("start", &[restarted]);
         wait_until("the file is rewritten", LONG, || {
-            let segments =
-                files(&self.cluster, &self.long, Kind::Segment).into_iter().filter(|_| kind == Kind::Tail);
+            let segments = files(&self.cluster, &self.long, Kind::Segment)
+                .into_iter()
+                .filter(|_| kind == Kind::Tail);
             files(&self.cluster, &self.short, kind)
                 .into_iter()
                 .chain(segments)
@@ -172,10 +240,15 @@ impl Net {
 
     fn assert_final_blocks_are_readable(&self) {
         for (at, hash) in &self.told {
-            assert_eq!(&self.cluster.json(&["chain", "block", &at.to_string()])["hash"], hash, "block {at}");
+            assert_eq!(
+                &self.cluster.json(&["chain", "block", &at.to_string()])["hash"],
+                hash,
+                "block {at}"
+            );
         }
         assert_eq!(
-            self.cluster.json(&["chain", "audit", "--to", &self.top().to_string()])["blocks"],
+            self.cluster
+                .json(&["chain", "audit", "--to", &self.top().to_string()])["blocks"],
             self.top()
         );
     }
@@ -194,25 +267,48 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.each("stop", &data);
     net.restore_metadata();
     net.wait_finding("ARCHIVE_GAP");
-    assert!(!net.findings()["DELETION_HELD"]["advice"].as_str().unwrap().contains("allow-deletion"));
+    assert!(
+        !net.findings()["DELETION_HELD"]["advice"]
+            .as_str()
+            .unwrap()
+            .contains("allow-deletion")
+    );
     // The missing snapshot may raise the finding before the segment scan has finished.
-    wait_until("no validator counts the lost segments as archived", LONG, || {
-        height(&net.cluster, "persisted_height") < 20
-    });
-    net.cluster.fails(&["meta", "allow-deletion"]).expect(5, "unsafe");
-    let mut config: toml::Table = std::fs::read_to_string(net.cluster.config()).unwrap().parse().unwrap();
+    wait_until(
+        "no validator counts the lost segments as archived",
+        LONG,
+        || height(&net.cluster, "persisted_height") < 20,
+    );
+    net.cluster
+        .fails(&["meta", "allow-deletion"])
+        .expect(5, "unsafe");
+    let mut config: toml::Table = std::fs::read_to_string(net.cluster.config())
+        .unwrap()
+        .parse()
+        .unwrap();
     config.remove("chain");
-    let without_chain = net.cluster.folder().join("store-only.toml").display().to_string();
+    let without_chain = net
+        .cluster
+        .folder()
+        .join("store-only.toml")
+        .display()
+        .to_string();
     std::fs::write(&without_chain, config.to_string()).unwrap();
     let unchecked = wmall_fails(&["--config", &without_chain, "meta", "allow-deletion"]);
     assert!(
-        unchecked.expect(5, "unsafe").stderr.contains("contains a chain's archive"),
+        unchecked
+            .expect(5, "unsafe")
+            .stderr
+            .contains("contains a chain's archive"),
         "{}",
         unchecked.stderr
     );
     net.each("start", &data);
     net.allow_deletion();
-    assert_eq!(files(&net.cluster, &net.long, Kind::Segment)[..segments.len()], segments);
+    assert_eq!(
+        files(&net.cluster, &net.long, Kind::Segment)[..segments.len()],
+        segments
+    );
     net.wait_archived();
     net.assert_final_blocks_are_readable();
     net.delete_newest(Kind::Snapshot, "validator-2");
@@ -223,7 +319,11 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     wait_for(&net.cluster, VALIDATORS[0], |v| {
         v["first_indexed"] == 1 && v["first_block"].as_u64() > Some(10)
     });
-    let is_complete = |history: &Value| history.as_array().is_some_and(|all| all.len() == net.told.len());
+    let is_complete = |history: &Value| {
+        history
+            .as_array()
+            .is_some_and(|all| all.len() == net.told.len())
+    };
     net.cluster.wait_answer(
         &["chain", "history", "--topic", "t"],
         "the history is complete",
@@ -246,9 +346,20 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.grow_past(40);
     net.roll_back(&VALIDATORS);
     net.wait_adopted();
-    assert!(net.wait_finding("CHAIN_STOPPED")["what"].as_str().unwrap().contains("vote log lost"));
-    net.cluster.fails(&["chain", "status"]).expect(4, "chain_halted");
-    assert!(net.cluster.run(&["status"]).starts_with("The chain is halted"));
+    assert!(
+        net.wait_finding("CHAIN_STOPPED")["what"]
+            .as_str()
+            .unwrap()
+            .contains("vote log lost")
+    );
+    net.cluster
+        .fails(&["chain", "status"])
+        .expect(4, "chain_halted");
+    assert!(
+        net.cluster
+            .run(&["status"])
+            .starts_with("The chain is halted")
+    );
     net.assert_final_blocks_are_readable();
     net.resume();
     net.grow_past(net.top());
@@ -267,11 +378,19 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     net.back_up_validators();
     net.grow_past(60);
     // Validators do not prune while the archive has only one replica.
-    assert!(net.wait_finding("ARCHIVE_WEAK")["what"].as_str().unwrap().contains("node"));
+    assert!(
+        net.wait_finding("ARCHIVE_WEAK")["what"]
+            .as_str()
+            .unwrap()
+            .contains("node")
+    );
     net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
     net.each("stop", &net.members);
     net.roll_back(&VALIDATORS);
-    assert!(grow_to(&net.cluster, 0).1 < net.top(), "the chain runs without its store");
+    assert!(
+        grow_to(&net.cluster, 0).1 < net.top(),
+        "the chain runs without its store"
+    );
     net.each("start", &net.members);
     net.wait_finding("CHAIN_FORKED");
     net.wait_all(|v| v["state"] == "forked");
@@ -283,7 +402,9 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     // Follow the runbook's steps for keeping the archived history.
     net.each("stop", &VALIDATORS);
     net.each("start", &net.members);
-    VALIDATORS.iter().for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
+    VALIDATORS
+        .iter()
+        .for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
     net.wait_adopted();
     net.resume();
     net.grow_past(net.top());
@@ -294,9 +415,13 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
 #[ignore = "soak: long"]
 fn final_blocks_survive_random_incidents() {
     let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
-    let (rounds, mut random) = (number("WMALL_ROUNDS", 50), Rng::new(number("WMALL_SEED", 18)));
+    let (rounds, mut random) = (
+        number("WMALL_ROUNDS", 50),
+        Rng::new(number("WMALL_SEED", 18)),
+    );
     let mut net = Net::up(3, &["--data", "5"]);
-    let nodes = ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
+    let nodes =
+        ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
     let nodes: Vec<String> = nodes.into_iter().flatten().collect();
     net.grow_past(0);
     net.back_up_metadata();
@@ -304,7 +429,9 @@ fn final_blocks_survive_random_incidents() {
     let mut counts = BTreeMap::new();
     for _ in 0..rounds {
         let validator = VALIDATORS[random.roll(4) as usize];
-        let faults = ["kill", "kill", "backup", "restore", "rollback", "tail", "snapshot"];
+        let faults = [
+            "kill", "kill", "backup", "restore", "rollback", "tail", "snapshot",
+        ];
         let fault = faults[random.roll(faults.len() as u64) as usize];
         eprintln!("{fault} at block {}", net.top());
         *counts.entry(fault).or_insert(0) += 1;
@@ -330,8 +457,10 @@ fn final_blocks_survive_random_incidents() {
             }
             "rollback" => {
                 let chosen = 1 + random.roll(15);
-                let subset: Vec<&str> =
-                    (0..4).filter(|n| chosen >> n & 1 == 1).map(|n| VALIDATORS[n]).collect();
+                let subset: Vec<&str> = (0..4)
+                    .filter(|n| chosen >> n & 1 == 1)
+                    .map(|n| VALIDATORS[n])
+                    .collect();
                 net.roll_back(&subset);
             }
             "tail" => net.delete_newest(Kind::Tail, validator),
@@ -351,5 +480,8 @@ fn final_blocks_survive_random_incidents() {
         net.grow_past(net.top());
     }
     net.assert_final_blocks_are_readable();
-    println!("{counts:?}; {} blocks, none lost or contradicted", net.top());
+    println!(
+        "{counts:?}; {} blocks, none lost or contradicted",
+        net.top()
+    );
 }

@@ -10,7 +10,11 @@ const FAULTY: &str = env!("CARGO_BIN_EXE_byzantine_node");
 
 /// Advances the chain through `EPOCHS` epochs by council decisions.
 fn pass_epochs(cluster: &Cluster) {
-    let council = cluster.folder().join("accounts/operator.key").display().to_string();
+    let council = cluster
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
     let (users, file) = (ChainUsers::of(cluster), cluster.path("decision"));
     for epoch in 1..=EPOCHS {
         cluster.run(&["chain", "council", "seats", "--out", &file]);
@@ -32,10 +36,20 @@ fn pass_epochs(cluster: &Cluster) {
 /// Crashes the archive writer during an upload, then kills the metadata leader and a data node. Another
 /// validator must finish the upload.
 fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
-    let (users, writer, leader) = (ChainUsers::of(cluster), next_writer(cluster), cluster.leader());
+    let (users, writer, leader) = (
+        ChainUsers::of(cluster),
+        next_writer(cluster),
+        cluster.leader(),
+    );
     cluster.devnet("stop", &writer, &[]);
-    let mut ending = Beside::faulty(FAULTY, &cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
-    wait_for(cluster, &writer, |v| v["state"] == "active" && v["connected"] == 4);
+    let mut ending = Beside::faulty(
+        FAULTY,
+        &cluster.node_config(&writer),
+        &["abort-at", "ChunkPut"],
+    );
+    wait_for(cluster, &writer, |v| {
+        v["state"] == "active" && v["connected"] == 4
+    });
     let mut at = 0;
     wait_until("the writer has ended", LONG, || {
         // If another validator archived the block first, submit more until it is the writer's turn again.
@@ -44,17 +58,35 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
         }
         ending.has_ended()
     });
-    assert!(ending.log().contains("aborted at ChunkPut"), "{}", ending.log());
-    [&leader, "data-1"].iter().for_each(|node| cluster.devnet("kill", node, &[]));
-    wait_until("another one has brought it in", LONG, || height(cluster, "persisted_height") >= at);
-    assert!(files(cluster, tails, Kind::Tail).is_sorted_by(|one, next| one.last < next.last), "one object");
-    [&leader, "data-1", &writer].iter().for_each(|node| cluster.devnet("start", node, &[]));
+    assert!(
+        ending.log().contains("aborted at ChunkPut"),
+        "{}",
+        ending.log()
+    );
+    [&leader, "data-1"]
+        .iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
+    wait_until("another one has brought it in", LONG, || {
+        height(cluster, "persisted_height") >= at
+    });
+    assert!(
+        files(cluster, tails, Kind::Tail).is_sorted_by(|one, next| one.last < next.last),
+        "one object"
+    );
+    [&leader, "data-1", &writer]
+        .iter()
+        .for_each(|node| cluster.devnet("start", node, &[]));
 }
 
 fn wipe(cluster: &Cluster) {
     let config = cluster.node_config(LONE);
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
-    let made = wmall_tests::wmall(&["validator", "init", "--config", &config.display().to_string()]);
+    let made = wmall_tests::wmall(&[
+        "validator",
+        "init",
+        "--config",
+        &config.display().to_string(),
+    ]);
     assert!(made.status.success(), "{made:?}");
 }
 
@@ -73,9 +105,15 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
 #[ignore = "soak: takes a minute or more"]
 fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     let cluster = up("1000", SNAPSHOT);
-    let id = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap().id();
-    let [long, short] = [wmall_archive::long_bucket(&id), wmall_archive::short_bucket(&id)]
-        .map(|name| name.unwrap().to_string());
+    let id = GenesisFiles::new(&cluster.folder().join("genesis"))
+        .load()
+        .unwrap()
+        .id();
+    let [long, short] = [
+        wmall_archive::long_bucket(&id),
+        wmall_archive::short_bucket(&id),
+    ]
+    .map(|name| name.unwrap().to_string());
     a_writer_ends_in_mid_put(&cluster, &short);
     pass_epochs(&cluster);
     // Make the archive end with a snapshot, then a segment, then a tail segment.
@@ -89,13 +127,45 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
 
     // Give valid files false names that are tried first. A tail poses as a segment with different boundaries.
-    let (snapshot, segments) =
-        (newest(&short, Kind::Snapshot).unwrap(), files(&cluster, &long, Kind::Segment));
+    let (snapshot, segments) = (
+        newest(&short, Kind::Snapshot).unwrap(),
+        files(&cluster, &long, Kind::Segment),
+    );
     let (last, later) = (*segments.last().unwrap(), Sequence(base + SNAPSHOT));
-    alias(&cluster, &short, ArchiveName { first: later, last: later, ..snapshot });
-    alias(&cluster, &long, ArchiveName { last: Sequence(last.last.0 - 1), ..last });
-    alias(&cluster, &long, ArchiveName { first: Sequence(1), last: Sequence(10), ..segments[1] });
-    alias(&cluster, &long, ArchiveName { kind: Kind::Segment, ..newest(&short, Kind::Tail).unwrap() });
+    alias(
+        &cluster,
+        &short,
+        ArchiveName {
+            first: later,
+            last: later,
+            ..snapshot
+        },
+    );
+    alias(
+        &cluster,
+        &long,
+        ArchiveName {
+            last: Sequence(last.last.0 - 1),
+            ..last
+        },
+    );
+    alias(
+        &cluster,
+        &long,
+        ArchiveName {
+            first: Sequence(1),
+            last: Sequence(10),
+            ..segments[1]
+        },
+    );
+    alias(
+        &cluster,
+        &long,
+        ArchiveName {
+            kind: Kind::Segment,
+            ..newest(&short, Kind::Tail).unwrap()
+        },
+    );
 
     // A restart completes a snapshot that is already stored locally, so each later step needs a wiped
     // directory.
@@ -108,13 +178,20 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     for (points, reached) in ways {
         wipe(&cluster);
         for point in points {
-            let mut ending = Beside::faulty(FAULTY, &cluster.node_config(LONE), &["abort-at", point]);
+            let mut ending =
+                Beside::faulty(FAULTY, &cluster.node_config(LONE), &["abort-at", point]);
             ending.code();
-            assert!(ending.log().contains(&format!("aborted at {point}")), "{}", ending.log());
+            assert!(
+                ending.log().contains(&format!("aborted at {point}")),
+                "{}",
+                ending.log()
+            );
         }
         let seen = said(&cluster, LONE, &last.to_string());
         cluster.devnet("start", LONE, &[]);
-        wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS);
+        wait_for(&cluster, LONE, |v| {
+            v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS
+        });
         if reached == end {
             // It must derive the segment boundaries without help from another validator.
             wait_until("it derives the true segments", LONG, || {
@@ -123,19 +200,37 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         }
         cluster.devnet("kill", LONE, &[]);
     }
-    assert_eq!(files(&cluster, &long, Kind::Segment).len(), segments.len() + 3, "it has cut none elsewhere");
+    assert_eq!(
+        files(&cluster, &long, Kind::Segment).len(),
+        segments.len() + 3,
+        "it has cut none elsewhere"
+    );
 
     // The store has lost a file of the snapshot, and the only other validator forges it.
-    cluster.run(&["rm", "--purge", &format!("{short}/{}", newest(&short, Kind::History).unwrap())]);
+    cluster.run(&[
+        "rm",
+        "--purge",
+        &format!("{short}/{}", newest(&short, Kind::History).unwrap()),
+    ]);
     // Make both read-only, or they would upload the snapshot again.
     for name in ["validator-1", LONE] {
-        cluster.run(&["user", "set", name, &format!("{long}:read"), &format!("{short}:read")]);
+        cluster.run(&[
+            "user",
+            "set",
+            name,
+            &format!("{long}:read"),
+            &format!("{short}:read"),
+        ]);
     }
     let _liar = Beside::faulty(FAULTY, &cluster.node_config("validator-1"), &["lies"]);
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_until("the lie is reported", LONG, || {
-        said(&cluster, LONE, "the snapshot's block history does not match the checkpoint") > 0
+        said(
+            &cluster,
+            LONE,
+            "the snapshot's block history does not match the checkpoint",
+        ) > 0
     });
     // The liar forges only its first response, so the second attempt succeeds.
     cluster.devnet("stop", LONE, &[]);

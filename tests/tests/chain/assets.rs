@@ -27,13 +27,30 @@ impl User {
     }
 
     pub(crate) fn of_devnet(cluster: &Cluster, name: &str) -> Self {
-        Self::of(cluster, cluster.folder().join(format!("accounts/{name}.key")).display().to_string())
+        Self::of(
+            cluster,
+            cluster
+                .folder()
+                .join(format!("accounts/{name}.key"))
+                .display()
+                .to_string(),
+        )
     }
 
     pub(crate) fn of(cluster: &Cluster, key: String) -> Self {
         let shown = cluster.run(&["chain", "key", "show", &key]);
-        let word = |start| shown.split_whitespace().find(|word| word.starts_with(start)).unwrap().to_string();
-        Self { address: word("wmall1"), public_key: word("wmallpk1"), key }
+        let word = |start| {
+            shown
+                .split_whitespace()
+                .find(|word| word.starts_with(start))
+                .unwrap()
+                .to_string()
+        };
+        Self {
+            address: word("wmall1"),
+            public_key: word("wmallpk1"),
+            key,
+        }
     }
 
     pub(super) fn id(&self) -> wmall_ledger::AccountId {
@@ -49,12 +66,18 @@ impl User {
 
     /// Runs a command with this user's key that must fail, and returns the error message.
     pub(super) fn fails(&self, cluster: &Cluster, args: &[&str]) -> String {
-        cluster.fails(&[args, &["--key", &self.key]].concat()).stderr
+        cluster
+            .fails(&[args, &["--key", &self.key]].concat())
+            .stderr
     }
 
     pub(crate) fn balance(&self, cluster: &Cluster, asset: u64) -> u64 {
         let account = cluster.json(&["chain", "account", &self.address]);
-        let holding = account["holdings"].as_array().unwrap().iter().find(|held| held["asset"] == asset);
+        let holding = account["holdings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|held| held["asset"] == asset);
         holding.map_or(0, |held| held["balance"].as_u64().unwrap())
     }
 }
@@ -68,8 +91,18 @@ pub(crate) fn decide(cluster: &Cluster, args: &[&str]) {
 pub(super) fn enact(cluster: &Cluster, command: &[&str]) {
     let file = cluster.path("decision");
     cluster.run(&[command, &["--out", &file]].concat());
-    cluster.run(&["chain", "council", "sign", "--key", &User::operator(cluster).key, &file]);
-    wait_for_receipt(cluster, &cluster.json(&["--timeout", "120s", "chain", "submit", &file]));
+    cluster.run(&[
+        "chain",
+        "council",
+        "sign",
+        "--key",
+        &User::operator(cluster).key,
+        &file,
+    ]);
+    wait_for_receipt(
+        cluster,
+        &cluster.json(&["--timeout", "120s", "chain", "submit", &file]),
+    );
 }
 
 #[track_caller]
@@ -81,7 +114,16 @@ pub(crate) fn assert_says(text: &str, part: &str) {
 fn an_asset_is_created_issued_held_and_burnt() {
     let cluster = &up();
     let [shop, alice, bob] = ["shop", "alice", "bob"].map(|name| User::new(cluster, name));
-    let create = ["asset", "create", "TEA", "--decimals", "2", "--cap", "100", "--freezable"];
+    let create = [
+        "asset",
+        "create",
+        "TEA",
+        "--decimals",
+        "2",
+        "--cap",
+        "100",
+        "--freezable",
+    ];
     shop.sends(cluster, &create);
     assert_says(&bob.fails(cluster, &create), "symbol");
     let issue = |amount| ["asset", "issue", "TEA", &alice.address, "--amount", amount];
@@ -89,8 +131,9 @@ fn an_asset_is_created_issued_held_and_burnt() {
     assert_says(&shop.fails(cluster, &issue("40.01")), "cap");
     assert_says(&alice.fails(cluster, &issue("1")), "issuer");
 
-    let to_bob =
-        |rest: &[&'static str]| [&["chain", "transfer", &bob.address, "--asset", "tea"], rest].concat();
+    let to_bob = |rest: &[&'static str]| {
+        [&["chain", "transfer", &bob.address, "--asset", "tea"], rest].concat()
+    };
     let paid = alice.sends(cluster, &to_bob(&["--amount", "2.50", "--memo", "a pot"]));
     alice.sends(cluster, &to_bob(&["7"]));
     assert_eq!(bob.balance(cluster, 1), 257);
@@ -98,62 +141,164 @@ fn an_asset_is_created_issued_held_and_burnt() {
     for part in [&alice.address, &bob.address, "2.50 TEA", "a pot"] {
         assert_says(&shown, part);
     }
-    assert_says(&alice.fails(cluster, &to_bob(&["--amount", "1,000"])), "ambiguous");
-    assert_says(&alice.fails(cluster, &to_bob(&["--amount", "0.001"])), "too many decimals");
+    assert_says(
+        &alice.fails(cluster, &to_bob(&["--amount", "1,000"])),
+        "ambiguous",
+    );
+    assert_says(
+        &alice.fails(cluster, &to_bob(&["--amount", "0.001"])),
+        "too many decimals",
+    );
     let typo = if bob.address.ends_with('q') { 'p' } else { 'q' };
     let mistyped = format!("{}{typo}", &bob.address[..bob.address.len() - 1]);
-    assert_says(&alice.fails(cluster, &["chain", "transfer", &mistyped, "1"]), "checksum");
-    assert_says(&alice.fails(cluster, &["chain", "transfer", &bob.public_key, "1"]), "public key");
+    assert_says(
+        &alice.fails(cluster, &["chain", "transfer", &mistyped, "1"]),
+        "checksum",
+    );
+    assert_says(
+        &alice.fails(cluster, &["chain", "transfer", &bob.public_key, "1"]),
+        "public key",
+    );
 
-    let hold = ["chain", "hold", "place", &shop.address, "--asset", "TEA", "--amount", "10"];
+    let hold = [
+        "chain",
+        "hold",
+        "place",
+        &shop.address,
+        "--asset",
+        "TEA",
+        "--amount",
+        "10",
+    ];
     let placed = alice.sends(cluster, &hold);
     let id = placed["hold"].as_str().unwrap();
-    assert_eq!(cluster.json(&["chain", "hold", "show", id])["units"], "1000");
+    assert_eq!(
+        cluster.json(&["chain", "hold", "show", id])["units"],
+        "1000"
+    );
     let open = |user: &User| cluster.json(&["chain", "hold", "ls", &user.address]);
-    assert_eq!((&open(&shop)[0]["id"], open(&bob)), (&placed["hold"], serde_json::json!([])));
-    let escrow = ["chain", "transfer", &wmall_ledger::held().address(), "1", "--asset", "TEA"];
+    assert_eq!(
+        (&open(&shop)[0]["id"], open(&bob)),
+        (&placed["hold"], serde_json::json!([]))
+    );
+    let escrow = [
+        "chain",
+        "transfer",
+        &wmall_ledger::held().address(),
+        "1",
+        "--asset",
+        "TEA",
+    ];
     assert_says(&alice.fails(cluster, &escrow), "ledger's own account");
-    assert_says(&alice.fails(cluster, &["chain", "hold", "void", id]), "payee");
+    assert_says(
+        &alice.fails(cluster, &["chain", "hold", "void", id]),
+        "payee",
+    );
     shop.sends(cluster, &["chain", "hold", "capture", id, "--amount", "4"]);
-    cluster.fails(&["chain", "hold", "show", id]).expect(1, "not_found");
-    assert_eq!([&alice, &shop].map(|user| user.balance(cluster, 1)), [6000 - 257 - 400, 400]);
+    cluster
+        .fails(&["chain", "hold", "show", id])
+        .expect(1, "not_found");
+    assert_eq!(
+        [&alice, &shop].map(|user| user.balance(cluster, 1)),
+        [6000 - 257 - 400, 400]
+    );
 
-    shop.sends(cluster, &["asset", "set", "TEA", "--freeze", &alice.address]);
+    shop.sends(
+        cluster,
+        &["asset", "set", "TEA", "--freeze", &alice.address],
+    );
     assert_says(&alice.fails(cluster, &to_bob(&["1"])), "frozen");
     shop.sends(cluster, &["asset", "burn", "TEA", "--amount", "4"]);
     shop.sends(cluster, &["asset", "set", "TEA", "--issuer", &bob.address]);
     assert_says(&shop.fails(cluster, &issue("1")), "issuer");
     let tea = cluster.json(&["asset", "show", "TEA"]);
-    assert_eq!((&tea["supply"], &tea["cap"]), (&"5600".into(), &"10000".into()));
+    assert_eq!(
+        (&tea["supply"], &tea["cap"]),
+        (&"5600".into(), &"10000".into())
+    );
     assert_eq!(cluster.json(&["asset", "ls"])[1], tea);
 
     let data = wmall_tests::bytes(1, 5000);
-    let record = bob.sends(cluster, &["chain", "record", "--topic", "t", &cluster.write("in", &data)]);
-    cluster.run(&["chain", "tx", record["id"].as_str().unwrap(), "-O", &cluster.path("out")]);
+    let record = bob.sends(
+        cluster,
+        &[
+            "chain",
+            "record",
+            "--topic",
+            "t",
+            &cluster.write("in", &data),
+        ],
+    );
+    cluster.run(&[
+        "chain",
+        "tx",
+        record["id"].as_str().unwrap(),
+        "-O",
+        &cluster.path("out"),
+    ]);
     assert!(std::fs::read(cluster.path("out")).unwrap() == data);
-    cluster.fails(&["chain", "tx", record["id"].as_str().unwrap(), "-O", &bob.key]).expect(2, "usage");
+    cluster
+        .fails(&[
+            "chain",
+            "tx",
+            record["id"].as_str().unwrap(),
+            "-O",
+            &bob.key,
+        ])
+        .expect(2, "usage");
 }
 
 #[test]
 fn a_reference_pays_once_despite_races_and_timeouts() {
     let cluster = &up();
     let (payer, payee) = (User::operator(cluster), User::new(cluster, "payee"));
-    let pay = |units, reference| ["chain", "transfer", &payee.address, units, "--reference", reference];
+    let pay = |units, reference| {
+        [
+            "chain",
+            "transfer",
+            &payee.address,
+            units,
+            "--reference",
+            reference,
+        ]
+    };
     let results: Vec<Value> = std::thread::scope(|scope| {
-        let racing =
-            Vec::from_iter((0..8).map(|_| scope.spawn(|| payer.sends(cluster, &pay("5", "order 1")))));
-        racing.into_iter().map(|process| process.join().unwrap()).collect()
+        let racing = Vec::from_iter(
+            (0..8).map(|_| scope.spawn(|| payer.sends(cluster, &pay("5", "order 1")))),
+        );
+        racing
+            .into_iter()
+            .map(|process| process.join().unwrap())
+            .collect()
     });
     let first = cluster.json(&["chain", "reference", &payer.address, "order 1"]);
-    assert!(results.iter().all(|result| result["id"] == first["id"]), "{results:?}");
-    assert_says(&payer.fails(cluster, &pay("6", "order 1")), "different payment");
-    cluster.fails(&["chain", "reference", &payee.address, "order 1"]).expect(1, "not_found");
+    assert!(
+        results.iter().all(|result| result["id"] == first["id"]),
+        "{results:?}"
+    );
+    assert_says(
+        &payer.fails(cluster, &pay("6", "order 1")),
+        "different payment",
+    );
+    cluster
+        .fails(&["chain", "reference", &payee.address, "order 1"])
+        .expect(1, "not_found");
 
-    VALIDATORS[2..].iter().for_each(|validator| cluster.devnet("stop", validator, &[]));
-    let hasty = [&["--timeout", "2s"][..], &pay("7", "order 2"), &["--key", &payer.key]].concat();
+    VALIDATORS[2..]
+        .iter()
+        .for_each(|validator| cluster.devnet("stop", validator, &[]));
+    let hasty = [
+        &["--timeout", "2s"][..],
+        &pay("7", "order 2"),
+        &["--key", &payer.key],
+    ]
+    .concat();
     cluster.fails(&hasty).expect(6, "timeout");
     cluster.devnet("start", VALIDATORS[2], &[]);
-    payer.sends(cluster, &[&["--timeout", "120s"][..], &pay("7", "order 2")].concat());
+    payer.sends(
+        cluster,
+        &[&["--timeout", "120s"][..], &pay("7", "order 2")].concat(),
+    );
     // This payment follows both attempts.
     payer.sends(cluster, &pay("100", "order 3"));
     assert_eq!(payee.balance(cluster, 0), 5 + 7 + 100);
@@ -162,23 +307,54 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
         &["chain", "history", &payee.address],
         "three payments are listed",
         LONG,
-        |history| history.as_array().unwrap().iter().filter(|entry| entry["repeats"].is_null()).count() == 3,
+        |history| {
+            history
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter(|entry| entry["repeats"].is_null())
+                .count()
+                == 3
+        },
     );
 }
 
 #[test]
 fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
     let cluster = &up();
-    let [operator, shop, guest] = [User::operator(cluster), User::new(cluster, "a"), User::new(cluster, "b")];
+    let [operator, shop, guest] = [
+        User::operator(cluster),
+        User::new(cluster, "a"),
+        User::new(cluster, "b"),
+    ];
     let file = cluster.path("decision");
-    let out_of_range = ["chain", "council", "parameters", "--set", "ledger.restricted=2", "--out", &file];
+    let out_of_range = [
+        "chain",
+        "council",
+        "parameters",
+        "--set",
+        "ledger.restricted=2",
+        "--out",
+        &file,
+    ];
     assert_says(&cluster.fails(&out_of_range).stderr, "between 0 and 1");
     decide(cluster, &["parameters", "--set", "ledger.restricted=1"]);
     decide(cluster, &["seats"]);
-    wait_for(cluster, "the next epoch begins", |validator| validator["epoch"] == 1);
-    let record = ["chain", "record", "--topic", "t", &cluster.write("note", b"note")];
+    wait_for(cluster, "the next epoch begins", |validator| {
+        validator["epoch"] == 1
+    });
+    let record = [
+        "chain",
+        "record",
+        "--topic",
+        "t",
+        &cluster.write("note", b"note"),
+    ];
     assert_says(&guest.fails(cluster, &record), "permit");
-    assert_says(&guest.fails(cluster, &[&record[..], &["--skip-simulation"]].concat()), "permit");
+    assert_says(
+        &guest.fails(cluster, &[&record[..], &["--skip-simulation"]].concat()),
+        "permit",
+    );
     assert_says(&shop.fails(cluster, &["asset", "create", "TEA"]), "permit");
     decide(cluster, &["permit", &shop.address]);
     shop.sends(cluster, &["asset", "create", "TEA"]);
@@ -186,9 +362,14 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
 
     decide(cluster, &["parameters", "--set", "fees.base=10"]);
     decide(cluster, &["seats"]);
-    wait_for(cluster, "fees are charged", |validator| validator["epoch"] == 2);
+    wait_for(cluster, "fees are charged", |validator| {
+        validator["epoch"] == 2
+    });
     operator.sends(cluster, &["chain", "transfer", &guest.address, "10"]);
     assert_eq!(guest.sends(cluster, &record)["fee"], 10);
     decide(cluster, &["spend", &shop.address, "20"]);
-    assert_eq!((shop.balance(cluster, 0), guest.balance(cluster, 0)), (20, 0));
+    assert_eq!(
+        (shop.balance(cluster, 0), guest.balance(cluster, 0)),
+        (20, 0)
+    );
 }

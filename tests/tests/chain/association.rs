@@ -6,15 +6,25 @@ use super::*;
 
 /// Starts a node that has no seat, and returns its address.
 fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
-    let (home, first) =
-        (home(cluster, name), cluster.address("validator-1").parse::<std::net::SocketAddr>().unwrap());
+    let (home, first) = (
+        home(cluster, name),
+        cluster
+            .address("validator-1")
+            .parse::<std::net::SocketAddr>()
+            .unwrap(),
+    );
     std::fs::create_dir(&home).unwrap();
     let address =
-        std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port()).to_string();
-    let node = Beside::like(&cluster.node_config("validator-1"), &home.join("validator.toml"), |raw| {
-        raw.insert("name".into(), name.into());
-        raw.insert("listen".into(), address.clone().into());
-    });
+        std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port())
+            .to_string();
+    let node = Beside::like(
+        &cluster.node_config("validator-1"),
+        &home.join("validator.toml"),
+        |raw| {
+            raw.insert("name".into(), name.into());
+            raw.insert("listen".into(), address.clone().into());
+        },
+    );
     (node, address)
 }
 
@@ -28,29 +38,56 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
                     --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
     decide(cluster, &words(&format!("parameters {settings}")));
     decide(cluster, &["seats"]);
-    wait_for(cluster, "the parameters are in force", |status| status["epoch"] == 1);
+    wait_for(cluster, "the parameters are in force", |status| {
+        status["epoch"] == 1
+    });
     enact(cluster, &["gov", "hand-over"]);
 
     let [(_fifth, fifth), (_sixth, sixth)] =
         ["validator-5", "validator-6"].map(|name| start_candidate(cluster, name));
-    let key_of = |node: &str| home(cluster, node).join("validator.key").display().to_string();
+    let key_of = |node: &str| {
+        home(cluster, node)
+            .join("validator.key")
+            .display()
+            .to_string()
+    };
     let candidates = [
         (
             "arbiter",
             User::new(cluster, "down").key,
             format!("127.0.0.1:{}", wmall_runtime::ports::free().unwrap().port()),
         ),
-        ("merchant-1", key_of("validator-2"), cluster.address("validator-2")),
+        (
+            "merchant-1",
+            key_of("validator-2"),
+            cluster.address("validator-2"),
+        ),
         ("merchant-2", key_of("validator-5"), fifth),
         ("merchant-3", key_of("validator-6"), sixth),
-        ("merchant-4", key_of("validator-1"), cluster.address("validator-1")),
-        ("gateway", key_of("validator-3"), cluster.address("validator-3")),
+        (
+            "merchant-4",
+            key_of("validator-1"),
+            cluster.address("validator-1"),
+        ),
+        (
+            "gateway",
+            key_of("validator-3"),
+            cluster.address("validator-3"),
+        ),
     ];
     let members = candidates.map(|(name, key, address)| {
         let (member, file) = (User::of_devnet(cluster, name), cluster.path("statement"));
         operator.sends(
             cluster,
-            &["chain", "transfer", &member.address, "--asset", "WMALL", "--amount", "100000"],
+            &[
+                "chain",
+                "transfer",
+                &member.address,
+                "--asset",
+                "WMALL",
+                "--amount",
+                "100000",
+            ],
         );
         cluster.run(&words(&format!(
             "gov ready --key {key} --member {} --address {address} --out {file}",
@@ -62,24 +99,42 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
     // All get the same votes, so they rank in the order in which they stood.
     members[0].sends(
         cluster,
-        &[&["gov", "elect"], &members.each_ref().map(|one| one.address.as_str())[..]].concat(),
+        &[
+            &["gov", "elect"],
+            &members.each_ref().map(|one| one.address.as_str())[..],
+        ]
+        .concat(),
     );
     let column = |shown: &Value, field: &str| {
         let all = shown["contenders"].as_array().cloned().unwrap_or_default();
         let of = |member: &User| {
-            all.iter().find(|one| one["candidate"]["member"] == serde_json::json!(member.id()))
+            all.iter()
+                .find(|one| one["candidate"]["member"] == serde_json::json!(member.id()))
         };
-        members.each_ref().map(|member| of(member).map_or(Value::Null, |one| one[field].clone()))
+        members
+            .each_ref()
+            .map(|member| of(member).map_or(Value::Null, |one| one[field].clone()))
     };
-    cluster
-        .wait_answer(&["gov", "show"], "the result is in force", LONG, |shown| column(shown, "rank")[1] == 2);
+    cluster.wait_answer(&["gov", "show"], "the result is in force", LONG, |shown| {
+        column(shown, "rank")[1] == 2
+    });
 
     cluster.devnet("stop", "validator-2", &[]);
     let config = cluster.node_config("validator-2");
-    let _offender = Beside::faulty(env!("CARGO_BIN_EXE_byzantine_node"), &config, &["equivocates"]);
-    cluster.wait_answer(&["gov", "show"], "the four honest winners that run have the seats", LONG, |shown| {
-        column(shown, "has_seat").map(|seat| seat == true) == [false, false, true, true, true, true]
-    });
+    let _offender = Beside::faulty(
+        env!("CARGO_BIN_EXE_byzantine_node"),
+        &config,
+        &["equivocates"],
+    );
+    cluster.wait_answer(
+        &["gov", "show"],
+        "the four honest winners that run have the seats",
+        LONG,
+        |shown| {
+            column(shown, "has_seat").map(|seat| seat == true)
+                == [false, false, true, true, true, true]
+        },
+    );
     assert_eq!(
         cluster.json(&["equity", "show"])["supply"],
         "999980000000000",
@@ -93,27 +148,52 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         "member admit {} --name Cakes --role merchant --deposit 200 --out {decision}",
         shop.address
     )));
-    members[2].sends(cluster, &["gov", "propose", "--title", "Admit Cakes", &decision]);
+    members[2].sends(
+        cluster,
+        &["gov", "propose", "--title", "Admit Cakes", &decision],
+    );
     std::thread::scope(|scope| {
-        members[2..5]
-            .iter()
-            .for_each(|member| drop(scope.spawn(|| member.sends(cluster, &words("gov vote 1 yes")))));
+        members[2..5].iter().for_each(|member| {
+            drop(scope.spawn(|| member.sends(cluster, &words("gov vote 1 yes"))))
+        });
     });
-    cluster
-        .wait_answer(&words("gov proposals 1"), "it is executed", LONG, |shown| shown["stage"] == "executed");
-    assert_says(&cluster.run(&words("gov proposals 1")), "a deposit of 200 POINT");
+    cluster.wait_answer(&words("gov proposals 1"), "it is executed", LONG, |shown| {
+        shown["stage"] == "executed"
+    });
+    assert_says(
+        &cluster.run(&words("gov proposals 1")),
+        "a deposit of 200 POINT",
+    );
     assert_says(&cluster.run(&["member", "ls"]), "Cakes");
 
     let (acknowledged, runtime) = (load.end().1, tokio::runtime::Runtime::new().unwrap());
-    let height =
-        operator.sends(cluster, &["chain", "transfer", &shop.address, "1"])["height"].as_u64().unwrap();
-    let mut config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
+    let height = operator.sends(cluster, &["chain", "transfer", &shop.address, "1"])["height"]
+        .as_u64()
+        .unwrap();
+    let mut config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
     config.validators.truncate(1);
-    let (first, mut blocks) =
-        (runtime.block_on(ChainClient::new(&config, LONG).unwrap().any()).unwrap(), Vec::new());
+    let (first, mut blocks) = (
+        runtime
+            .block_on(ChainClient::new(&config, LONG).unwrap().any())
+            .unwrap(),
+        Vec::new(),
+    );
     while (blocks.len() as u64) < height {
-        blocks.extend(runtime.block_on(first.blocks(blocks.len() as u64 + 1, 100)).unwrap());
+        blocks.extend(
+            runtime
+                .block_on(first.blocks(blocks.len() as u64 + 1, 100))
+                .unwrap(),
+        );
     }
-    let executed = blocks.iter().flat_map(|block| &block.transactions).filter(|id| acknowledged.contains(id));
-    assert_eq!((executed.count(), acknowledged.len() > 20), (acknowledged.len(), true));
+    let executed = blocks
+        .iter()
+        .flat_map(|block| &block.transactions)
+        .filter(|id| acknowledged.contains(id));
+    assert_eq!(
+        (executed.count(), acknowledged.len() > 20),
+        (acknowledged.len(), true)
+    );
 }

@@ -17,23 +17,35 @@ struct On<'a>(&'a Cluster, String);
 
 impl<'a> On<'a> {
     fn channel(cluster: &'a Cluster) -> Self {
-        Self(cluster, cluster.folder().join("channels/channel-1.toml").display().to_string())
+        Self(
+            cluster,
+            cluster
+                .folder()
+                .join("channels/channel-1.toml")
+                .display()
+                .to_string(),
+        )
     }
 
     fn output(&self, command: &str) -> std::process::Output {
         let mut line = format!("--config {} -o json {command}", self.1);
         let own = self.0.signer_config(&words(command));
         if own != self.0.config() {
-            line = line
-                .replace(&self.0.config(), &own)
-                .replace(&Self::channel(self.0).1, &own.replace("client.toml", "channel-1.toml"));
+            line = line.replace(&self.0.config(), &own).replace(
+                &Self::channel(self.0).1,
+                &own.replace("client.toml", "channel-1.toml"),
+            );
         }
         wmall_tests::wmall(&words(&line))
     }
 
     fn run(&self, command: &str) -> Value {
         let output = self.output(command);
-        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         serde_json::from_slice(&output.stdout).unwrap_or_default()
     }
 
@@ -45,25 +57,35 @@ impl<'a> On<'a> {
     }
 
     fn sign_and_submit(&self, file: &str) {
-        self.run(&format!("chain council sign {file} --key {}", User::operator(self.0).key));
+        self.run(&format!(
+            "chain council sign {file} --key {}",
+            User::operator(self.0).key
+        ));
         self.run(&format!("chain submit {file}"));
     }
 
     /// Waits until the status of one validator satisfies `holds`.
     fn wait(&self, what: &str, holds: impl Fn(&Value) -> bool) {
         wait_until(what, 2 * LONG, || {
-            let all: Value = serde_json::from_slice(&self.output("chain status").stdout).unwrap_or_default();
-            all["validators"].as_array().is_some_and(|all| all.iter().any(&holds))
+            let all: Value =
+                serde_json::from_slice(&self.output("chain status").stdout).unwrap_or_default();
+            all["validators"]
+                .as_array()
+                .is_some_and(|all| all.iter().any(&holds))
         });
     }
 
     /// Records the canary, and waits until its block is archived. Returns the transaction's id and height.
     fn record(&self) -> (String, u64) {
         let file = self.0.write("canary", CANARY.as_bytes());
-        let done =
-            self.run(&format!("chain record --topic secrets {file} --key {}", User::operator(self.0).key));
+        let done = self.run(&format!(
+            "chain record --topic secrets {file} --key {}",
+            User::operator(self.0).key
+        ));
         let height = done["height"].as_u64().unwrap();
-        self.wait("the block is archived", |status| status["persisted_height"].as_u64() >= Some(height));
+        self.wait("the block is archived", |status| {
+            status["persisted_height"].as_u64() >= Some(height)
+        });
         (done["id"].as_str().unwrap().into(), height)
     }
 }
@@ -89,29 +111,52 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
     ));
     (1..=4).for_each(|number| cluster.devnet("stop", &format!("validator-{number}"), &[]));
-    let (channel, genesis) =
-        (On::channel(&cluster), cluster.folder().join("channels/channel-1-genesis").display().to_string());
+    let (channel, genesis) = (
+        On::channel(&cluster),
+        cluster
+            .folder()
+            .join("channels/channel-1-genesis")
+            .display()
+            .to_string(),
+    );
     let verified = channel.run(&format!("chain genesis verify --dir {genesis}"));
     let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap().to_string());
     let (_, early) = channel.record();
 
     // A new member replaces the fourth.
-    let (dir, address) =
-        (cluster.path("newcomer"), wmall_runtime::ports::Ports::new(cluster_ip(&cluster)).take().unwrap());
-    cluster
-        .run(&words(&format!("channel join --genesis {genesis} --dir {dir} --validator newcomer={address}")));
+    let (dir, address) = (
+        cluster.path("newcomer"),
+        wmall_runtime::ports::Ports::new(cluster_ip(&cluster))
+            .take()
+            .unwrap(),
+    );
+    cluster.run(&words(&format!(
+        "channel join --genesis {genesis} --dir {dir} --validator newcomer={address}"
+    )));
     let mut newcomer = std::process::Command::new(wmall_tests::binary());
     newcomer
-        .args(words(&format!("--config {dir}/validator.toml validator run --exit-with-parent")))
+        .args(words(&format!(
+            "--config {dir}/validator.toml validator run --exit-with-parent"
+        )))
         .stdin(std::process::Stdio::piped());
-    let mut newcomer =
-        newcomer.stderr(std::fs::File::create(cluster.path("newcomer.log")).unwrap()).spawn().unwrap();
+    let mut newcomer = newcomer
+        .stderr(std::fs::File::create(cluster.path("newcomer.log")).unwrap())
+        .spawn()
+        .unwrap();
     let own = On(&cluster, format!("{dir}/client.toml"));
-    own.wait("the newcomer runs, and no member serves it", |status| status["height"] == 0);
+    own.wait("the newcomer runs, and no member serves it", |status| {
+        status["height"] == 0
+    });
     channel.enact(&format!("chain council seats --add {dir}/ready"));
-    own.wait("the newcomer votes", |status| status["seat"].is_u64() && status["state"] == "active");
-    let leaver =
-        KeyFile::load(&cluster.node_config("channel-1-validator-4").with_file_name("validator.key")).unwrap();
+    own.wait("the newcomer votes", |status| {
+        status["seat"].is_u64() && status["state"] == "active"
+    });
+    let leaver = KeyFile::load(
+        &cluster
+            .node_config("channel-1-validator-4")
+            .with_file_name("validator.key"),
+    )
+    .unwrap();
     let decision = cluster.path("decision");
     cluster.run(&[
         "channel",
@@ -122,9 +167,17 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         &decision,
     ]);
     channel.sign_and_submit(&decision);
-    own.wait("the epoch without the leaver begins", |status| status["validators"] == 4);
+    own.wait("the epoch without the leaver begins", |status| {
+        status["validators"] == 4
+    });
     let (_, late) = own.record();
-    assert_eq!(cluster.json(&words("channel ls"))[0]["members"].as_array().unwrap().len(), 4);
+    assert_eq!(
+        cluster.json(&words("channel ls"))[0]["members"]
+            .as_array()
+            .unwrap()
+            .len(),
+        4
+    );
     wait_until("a segment has the last record", LONG, || {
         own.record();
         names(&cluster, &format!("{long}/segments/"))
@@ -137,34 +190,59 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     });
 
     // The validators agreed on one file for each range of blocks.
-    let (records, segments) =
-        (names(&cluster, &format!("{long}/keys/")), names(&cluster, &format!("{long}/segments/")));
-    let ranges: Vec<wmall_archive::ArchiveName> = segments.iter().map(|name| name.parse().unwrap()).collect();
-    assert_eq!(BTreeSet::from_iter(ranges.iter().map(|name| name.first)).len(), segments.len());
+    let (records, segments) = (
+        names(&cluster, &format!("{long}/keys/")),
+        names(&cluster, &format!("{long}/segments/")),
+    );
+    let ranges: Vec<wmall_archive::ArchiveName> =
+        segments.iter().map(|name| name.parse().unwrap()).collect();
+    assert_eq!(
+        BTreeSet::from_iter(ranges.iter().map(|name| name.first)).len(),
+        segments.len()
+    );
     let subject = format!("channel {}", verified["chain"].as_str().unwrap());
     let open = |name: &String| {
         Keyring::read(&stored(&cluster, &format!("{long}/{name}")), &subject)
             .unwrap()
             .open::<Vec<(u64, [u8; 32])>>(&ReaderKey::of_validator(&leaver))
     };
-    let keys = SealKeys::new(records.iter().filter_map(open).flatten().map(|(_, secret)| secret));
+    let keys = SealKeys::new(
+        records
+            .iter()
+            .filter_map(open)
+            .flatten()
+            .map(|(_, secret)| secret),
+    );
     let opens = |height| {
         let segment = ranges.iter().find(|name| name.last.0 >= height).unwrap();
-        keys.open(&stored(&cluster, &format!("{long}/{segment}"))).is_ok()
+        keys.open(&stored(&cluster, &format!("{long}/{segment}")))
+            .is_ok()
     };
-    assert_eq!([opens(early), opens(late)], [true, false], "the leaver reads only its own time");
+    assert_eq!(
+        [opens(early), opens(late)],
+        [true, false],
+        "the leaver reads only its own time"
+    );
     let found = files_with(&cluster, CANARY);
-    assert!(!found.is_empty() && found.iter().all(|file| file.starts_with("nodes/channel-1-")), "{found:?}");
+    assert!(
+        !found.is_empty()
+            && found
+                .iter()
+                .all(|file| file.starts_with("nodes/channel-1-")),
+        "{found:?}"
+    );
 
     // With no peer left, the archive is the only source.
     wait_until("a snapshot is archived", LONG, || {
         !names(&cluster, &format!("{short}/snapshots/")).is_empty()
     });
     newcomer.kill().and_then(|()| newcomer.wait()).unwrap();
-    (1..=4).for_each(|number| cluster.devnet("kill", &format!("channel-1-validator-{number}"), &[]));
+    (1..=4)
+        .for_each(|number| cluster.devnet("kill", &format!("channel-1-validator-{number}"), &[]));
     cluster.devnet("start", "channel-1-validator-1", &["--wipe"]);
     channel.wait("the wiped validator recovers", |status| {
-        status["height_from_archive"].as_u64() >= Some(early) && status["height"].as_u64() >= Some(late)
+        status["height_from_archive"].as_u64() >= Some(early)
+            && status["height"].as_u64() >= Some(late)
     });
 }
 
@@ -177,33 +255,60 @@ fn cluster_ip(cluster: &Cluster) -> std::net::IpAddr {
 fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     let cluster = super::points::up_in_production(&["1", "--channels", "1"]);
     let (main, side) = (On(&cluster, cluster.config()), On::channel(&cluster));
-    let ([alice, relay], gateway) =
-        (["alice", "relay"].map(|name| User::new(&cluster, name)), User::of_devnet(&cluster, "gateway"));
+    let ([alice, relay], gateway) = (
+        ["alice", "relay"].map(|name| User::new(&cluster, name)),
+        User::of_devnet(&cluster, "gateway"),
+    );
     let send = |from: &On<'_>, to: &On<'_>, (payer, payee): (&User, &User), rest: &str| {
-        from.run(&format!("bridge send --peer {} {} {rest} --key {}", to.1, payee.address, payer.key))
+        from.run(&format!(
+            "bridge send --peer {} {} {rest} --key {}",
+            to.1, payee.address, payer.key
+        ))
     };
     for chain in [&main, &side] {
-        chain.run(&format!("chain allowance grant {} --key {}", relay.address, User::operator(&cluster).key));
+        chain.run(&format!(
+            "chain allowance grant {} --key {}",
+            relay.address,
+            User::operator(&cluster).key
+        ));
     }
     let relayed = || {
-        let done = main.run(&format!("bridge relay --peer {} --key {}", side.1, relay.key));
+        let done = main.run(&format!(
+            "bridge relay --peer {} --key {}",
+            side.1, relay.key
+        ));
         [&done["delivered"], &done["refunded"]].map(|count| count.as_u64().unwrap())
     };
     let locked = |units: &str| {
-        cluster.wait_answer(&words("bridge ls"), "the transfers are settled", LONG, |all| {
-            all["peers"][0]["locked"] == units && all["open"][0].is_null()
-        })
+        cluster.wait_answer(
+            &words("bridge ls"),
+            "the transfers are settled",
+            LONG,
+            |all| all["peers"][0]["locked"] == units && all["open"][0].is_null(),
+        )
     };
     gateway.sends(
         &cluster,
-        &words(&format!("reserve attest {} --amount 100 --reference cash-1", alice.address)),
+        &words(&format!(
+            "reserve attest {} --amount 100 --reference cash-1",
+            alice.address
+        )),
     );
     main.enact(&format!("bridge connect --peer {} --lock POINT", side.1));
     assert_says(
-        &alice.fails(&cluster, &words(&format!("bridge send --peer {} {} 1", side.1, alice.address))),
+        &alice.fails(
+            &cluster,
+            &words(&format!(
+                "bridge send --peer {} {} 1",
+                side.1, alice.address
+            )),
+        ),
         "bridge connect",
     );
-    side.enact(&format!("bridge connect --peer {} --vouchers POINT", main.1));
+    side.enact(&format!(
+        "bridge connect --peer {} --vouchers POINT",
+        main.1
+    ));
     send(&main, &side, (&alice, &alice), "--amount 30");
     assert_eq!(relayed(), [1, 0]);
     locked("300000");
@@ -218,15 +323,29 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     assert_eq!(relayed(), [1, 1]);
     locked("200000");
     assert_eq!(side.run("asset show POINT")["supply"], "200000");
-    let point = cluster.json(&words("asset show POINT"))["id"].as_u64().unwrap();
-    assert_eq!([&alice, &relay].map(|user| user.balance(&cluster, point)), [700_000, 100_000]);
+    let point = cluster.json(&words("asset show POINT"))["id"]
+        .as_u64()
+        .unwrap();
+    assert_eq!(
+        [&alice, &relay].map(|user| user.balance(&cluster, point)),
+        [700_000, 100_000]
+    );
 
     std::fs::remove_dir_all(cluster.folder().join("accounts")).unwrap();
     // No file of the channel keeps another devnet from starting in the same directory.
-    for command in ["down", "up --detach --metadata 1 --data 3 --validators 4 --channels 1"] {
-        let done =
-            wmall_tests::wmall(&words(&format!("devnet {command} --dir {}", cluster.folder().display())));
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    for command in [
+        "down",
+        "up --detach --metadata 1 --data 3 --validators 4 --channels 1",
+    ] {
+        let done = wmall_tests::wmall(&words(&format!(
+            "devnet {command} --dir {}",
+            cluster.folder().display()
+        )));
+        assert!(
+            done.status.success(),
+            "{}",
+            String::from_utf8_lossy(&done.stderr)
+        );
         assert_eq!(cluster.folder().exists(), command != "down");
     }
 }

@@ -25,7 +25,10 @@ impl Scene {
     /// A shop sells mugs at 12 POINT, and Alice has 100.
     pub(super) fn new() -> Self {
         let cluster = up_in_production(&["1", "--explorer", "--equity"]);
-        let url = std::fs::read_to_string(cluster.folder().join("explorer.url")).unwrap().trim().into();
+        let url = std::fs::read_to_string(cluster.folder().join("explorer.url"))
+            .unwrap()
+            .trim()
+            .into();
         let shop = User::of_devnet(&cluster, "merchant-1");
         let this = Self {
             url,
@@ -34,11 +37,25 @@ impl Scene {
             bob: User::sponsored(&cluster, "bob"),
             cluster,
         };
-        this.cluster.run(&words("bucket create addresses --undelete 0s"));
-        this.sends(&this.shop, "mall open --address-bucket addresses --referral 10");
-        let file = this.cluster.write("goods.csv", b"sku,name,price,stock\nMUG,Mug,12,50\nCLASS,Class,5,9\n");
-        this.cluster.run(&["mall", "import", &file, "--key", &this.shop.key]);
-        this.sends(&this.shop, &format!("chain transfer {} --asset POINT --amount 100", this.alice.address));
+        this.cluster
+            .run(&words("bucket create addresses --undelete 0s"));
+        this.sends(
+            &this.shop,
+            "mall open --address-bucket addresses --referral 10",
+        );
+        let file = this.cluster.write(
+            "goods.csv",
+            b"sku,name,price,stock\nMUG,Mug,12,50\nCLASS,Class,5,9\n",
+        );
+        this.cluster
+            .run(&["mall", "import", &file, "--key", &this.shop.key]);
+        this.sends(
+            &this.shop,
+            &format!(
+                "chain transfer {} --asset POINT --amount 100",
+                this.alice.address
+            ),
+        );
         this
     }
 
@@ -49,7 +66,10 @@ impl Scene {
     /// Runs a command with the user's token.
     fn output(&self, user: &User, command: &str) -> std::process::Output {
         let mut run = std::process::Command::new(wmall_tests::binary());
-        run.env("WMALL_CONFIG", self.cluster.signer_config(&["--key", &user.key]));
+        run.env(
+            "WMALL_CONFIG",
+            self.cluster.signer_config(&["--key", &user.key]),
+        );
         run.env("WMALL_KEY", &user.key)
             .env("WMALL_MAILBOX", &self.url)
             .args(words(command))
@@ -61,7 +81,11 @@ impl Scene {
     #[track_caller]
     pub(super) fn gets(&self, user: &User, command: &str) -> Value {
         let output = self.output(user, command);
-        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         serde_json::from_slice(&output.stdout).unwrap_or_default()
     }
 
@@ -74,23 +98,43 @@ impl Scene {
 
     pub(super) fn texts(&self, user: &User, options: &str) -> Value {
         let all = self.gets(user, format!("message ls {options}").trim());
-        assert!(all.as_array().unwrap().iter().all(|letter| letter["is_verified"] == true));
-        all.as_array().unwrap().iter().map(|letter| letter["text"].clone()).collect()
+        assert!(
+            all.as_array()
+                .unwrap()
+                .iter()
+                .all(|letter| letter["is_verified"] == true)
+        );
+        all.as_array()
+            .unwrap()
+            .iter()
+            .map(|letter| letter["text"].clone())
+            .collect()
     }
 
     /// Returns the rows of an exported table.
     fn rows(&self, table: &str) -> Vec<Value> {
         let files = BTreeSet::from_iter(
-            std::fs::read_dir(self.cluster.path(table)).unwrap().map(|entry| entry.unwrap().path()),
+            std::fs::read_dir(self.cluster.path(table))
+                .unwrap()
+                .map(|entry| entry.unwrap().path()),
         );
-        let text = String::from_iter(files.iter().map(|file| std::fs::read_to_string(file).unwrap()));
-        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        let text = String::from_iter(
+            files
+                .iter()
+                .map(|file| std::fs::read_to_string(file).unwrap()),
+        );
+        text.lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
     }
 }
 
 fn check_exports(scene: &Scene) {
-    let Scene { cluster, shop, bob, .. } = scene;
-    let [tables, whole, all, of_bob] = ["tables", "whole", "all", "of-bob"].map(|name| cluster.path(name));
+    let Scene {
+        cluster, shop, bob, ..
+    } = scene;
+    let [tables, whole, all, of_bob] =
+        ["tables", "whole", "all", "of-bob"].map(|name| cluster.path(name));
     let export = |to: &str| format!("data export --shop TEA --dir {to}");
     // A file in place of a table's directory stops the export in the middle of a part.
     let obstacle = cluster.write("tables/orders", b"");
@@ -101,24 +145,60 @@ fn check_exports(scene: &Scene) {
     scene.sends(&scene.alice, "order close 2");
     scene.gets(shop, &export(&tables));
     scene.gets(shop, &export(&whole));
-    let signed =
-        |table| Vec::from_iter(scene.rows(table).into_iter().filter(|row| row["sender"] == shop.address));
+    let signed = |table| {
+        Vec::from_iter(
+            scene
+                .rows(table)
+                .into_iter()
+                .filter(|row| row["sender"] == shop.address),
+        )
+    };
     assert_eq!(signed("tables/transactions"), signed("whole/transactions"));
-    assert_eq!(scene.rows("tables/order_lines"), scene.rows("whole/order_lines"));
     assert_eq!(
-        Vec::from_iter(scene.rows("tables/orders").iter().map(|row| row["total"].clone())),
+        scene.rows("tables/order_lines"),
+        scene.rows("whole/order_lines")
+    );
+    assert_eq!(
+        Vec::from_iter(
+            scene
+                .rows("tables/orders")
+                .iter()
+                .map(|row| row["total"].clone())
+        ),
         [300_000, 50_000]
     );
 
-    assert_eq!(scene.rows("tables/order_states").iter().filter(|row| row["state"] == "closed").count(), 2);
-    scene.fails(shop, &format!("{} --from 999999", export(&all)), "lower --from");
+    assert_eq!(
+        scene
+            .rows("tables/order_states")
+            .iter()
+            .filter(|row| row["state"] == "closed")
+            .count(),
+        2
+    );
+    scene.fails(
+        shop,
+        &format!("{} --from 999999", export(&all)),
+        "lower --from",
+    );
     cluster.write("whole/export.json", b"{");
     scene.fails(shop, &export(&whole), "corrupt");
     scene.fails(bob, &export(&cluster.path("stolen")), "role");
     scene.fails(shop, &format!("data export --all --dir {all}"), "role");
-    scene.fails(bob, &format!("data export --account {} --dir {tables}", bob.address), "not_empty");
-    scene.gets(bob, &format!("data export --account {} --dir {of_bob}", bob.address));
-    let seen = json!([scene.rows("of-bob/transactions"), scene.rows("of-bob/movements")]).to_string();
+    scene.fails(
+        bob,
+        &format!("data export --account {} --dir {tables}", bob.address),
+        "not_empty",
+    );
+    scene.gets(
+        bob,
+        &format!("data export --account {} --dir {of_bob}", bob.address),
+    );
+    let seen = json!([
+        scene.rows("of-bob/transactions"),
+        scene.rows("of-bob/movements")
+    ])
+    .to_string();
     assert!(
         seen.contains("18000") && !seen.contains(&scene.alice.address),
         "a referrer sees only its commission"
@@ -129,17 +209,30 @@ fn check_exports(scene: &Scene) {
         (scene.rows("whole/orders"), signed("whole/transactions"))
     );
     cluster.run(&words("bucket create lake"));
-    let added = [0; 2]
-        .map(|_| scene.gets(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone());
+    let added = [0; 2].map(|_| {
+        scene.gets(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone()
+    });
     assert_eq!(added, [json!(2), Value::Null]);
 }
 
 #[test]
 fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     let scene = &Scene::new();
-    let Scene { cluster, shop, alice, bob, .. } = scene;
-    enact(cluster, &words("growth start --community 100 --marketing 100 --price 0.25"));
-    scene.sends(&User::operator(cluster), "growth fund marketing --amount 100");
+    let Scene {
+        cluster,
+        shop,
+        alice,
+        bob,
+        ..
+    } = scene;
+    enact(
+        cluster,
+        &words("growth start --community 100 --marketing 100 --price 0.25"),
+    );
+    scene.sends(
+        &User::operator(cluster),
+        "growth fund marketing --amount 100",
+    );
     for command in [
         "mall policy location 门店",
         "mall policy delivery Post --fee 3 --location 门店",
@@ -153,12 +246,30 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     ] {
         scene.sends(shop, command);
     }
-    scene.gets(shop, &format!("data export --shop TEA --dir {}", cluster.path("tables")));
-    scene.fails(shop, "mall sale MUG=9 --from 2099-03-03 --to 2099-03-04", "one sale at a time");
-    scene.fails(shop, "mall policy location 门店 --remove", "needs the location");
+    scene.gets(
+        shop,
+        &format!("data export --shop TEA --dir {}", cluster.path("tables")),
+    );
+    scene.fails(
+        shop,
+        "mall sale MUG=9 --from 2099-03-03 --to 2099-03-04",
+        "one sale at a time",
+    );
+    scene.fails(
+        shop,
+        "mall policy location 门店 --remove",
+        "needs the location",
+    );
     let invitation = scene.gets(bob, &format!("growth invite {}", bob.address));
-    scene.sends(alice, &format!("growth accept {}", invitation["link"].as_str().unwrap()));
-    scene.fails(alice, "order place TEA MUG --coupon WINTER", "invalid_coupon");
+    scene.sends(
+        alice,
+        &format!("growth accept {}", invitation["link"].as_str().unwrap()),
+    );
+    scene.fails(
+        alice,
+        "order place TEA MUG --coupon WINTER",
+        "invalid_coupon",
+    );
     scene.fails(alice, "order place TEA MUG=5", "out_of_stock");
     scene.sends(alice, "order place TEA MUG=3 --coupon spring");
     scene.fails(alice, "order place TEA MUG --coupon SPRING", "coupon_used");
@@ -176,25 +287,53 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     }
     let order = scene.gets(alice, "order show 1");
     assert_eq!(
-        [&order["total"], &order["refunded"], &order["charges"]["delivery_fee"]],
+        [
+            &order["total"],
+            &order["refunded"],
+            &order["charges"]["delivery_fee"]
+        ],
         ["300000", "90000", "30000"]
     );
     let rows = &scene.gets(shop, "mall sales TEA --by product")["rows"];
-    assert_eq!([&rows[0]["sales"], &rows[1]["sales"], &rows[1]["refunds"]], ["30000", "270000", "90000"]);
+    assert_eq!(
+        [&rows[0]["sales"], &rows[1]["sales"], &rows[1]["refunds"]],
+        ["30000", "270000", "90000"]
+    );
     let earned = scene.gets(bob, &format!("growth account {}", bob.address));
     assert_eq!(
         earned["statements"][0]["lines"][0],
         json!({ "heading": "commissions", "count": 1, "units": "18000" })
     );
     scene.sends(bob, "growth claim");
-    assert_eq!(scene.gets(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"], 2);
-    assert_eq!(scene.gets(shop, "mall inventory records TEA")[0]["reference"], "van-1");
-    assert_eq!(scene.gets(bob, "mall rating --shop TEA")["conduct"]["closed"], 1);
-    assert_eq!(scene.gets(alice, &format!("order notices {}", alice.address))[0]["state"], "closed");
+    assert_eq!(
+        scene.gets(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"],
+        2
+    );
+    assert_eq!(
+        scene.gets(shop, "mall inventory records TEA")[0]["reference"],
+        "van-1"
+    );
+    assert_eq!(
+        scene.gets(bob, "mall rating --shop TEA")["conduct"]["closed"],
+        1
+    );
+    assert_eq!(
+        scene.gets(alice, &format!("order notices {}", alice.address))[0]["state"],
+        "closed"
+    );
     assert_eq!(scene.gets(shop, "data segments TEA")[0]["spent"], "210000");
     assert_eq!(scene.gets(shop, "data funnel TEA")["placed"], 2);
-    scene.sends(shop, &format!("points award --to {} --points 7 --reference own", shop.address));
-    assert_eq!(scene.gets(shop, "data alerts TEA")[0]["kind"], "award_to_self");
+    scene.sends(
+        shop,
+        &format!(
+            "points award --to {} --points 7 --reference own",
+            shop.address
+        ),
+    );
+    assert_eq!(
+        scene.gets(shop, "data alerts TEA")[0]["kind"],
+        "award_to_self"
+    );
     scene.sends(shop, &format!("mall customer block {}", alice.address));
     scene.fails(alice, "order place TEA MUG", "buyer_blocked");
     let [of_shop, of_buyer] = [shop, alice].map(|user| signed_in(cluster, user));
@@ -223,7 +362,10 @@ fn check_quota(scene: &Scene, arbiter: &User) {
         let mut stored = Vec::new();
         for _ in 0..7 {
             let send = async |_| {
-                let envelope = mailbox.seal(Thread::With(arbiter.id()), "hello").await.unwrap();
+                let envelope = mailbox
+                    .seal(Thread::With(arbiter.id()), "hello")
+                    .await
+                    .unwrap();
                 mailbox
                     .send(&envelope)
                     .await
@@ -231,7 +373,12 @@ fn check_quota(scene: &Scene, arbiter: &User) {
                     .map_err(|why| assert_eq!(why.code, "quota_exceeded"))
                     .ok()
             };
-            stored.extend(futures_util::future::join_all((0..8).map(send)).await.into_iter().flatten());
+            stored.extend(
+                futures_util::future::join_all((0..8).map(send))
+                    .await
+                    .into_iter()
+                    .flatten(),
+            );
         }
         // The quota restarts at midnight.
         assert!(
@@ -243,8 +390,15 @@ fn check_quota(scene: &Scene, arbiter: &User) {
         scene.cluster.devnet("start", "explorer-1", &[]);
         mailbox.send(&stored[0]).await.unwrap();
         let count = || scene.texts(arbiter, "--limit 99").as_array().unwrap().len();
-        let name = format!("{:016x}-{}", !json!(stored[1])["sent_ms"].as_u64().unwrap(), stored[1].id());
-        scene.cluster.run(&["rm", &format!("mailbox/messages/{}/all/{name}", arbiter.id())]);
+        let name = format!(
+            "{:016x}-{}",
+            !json!(stored[1])["sent_ms"].as_u64().unwrap(),
+            stored[1].id()
+        );
+        scene.cluster.run(&[
+            "rm",
+            &format!("mailbox/messages/{}/all/{name}", arbiter.id()),
+        ]);
         // The first page now has room for only one of the two disclosures of a message.
         assert_eq!(count(), stored.len() + 1);
         // A retry writes the missing copy, although the quota is used up.
@@ -255,7 +409,13 @@ fn check_quota(scene: &Scene, arbiter: &User) {
 
 /// Lets a message fail after each number of its copies.
 fn check_full_bucket(scene: &Scene) {
-    let Scene { cluster, shop, alice, url, .. } = scene;
+    let Scene {
+        cluster,
+        shop,
+        alice,
+        url,
+        ..
+    } = scene;
     let is_reported = || {
         let health = scene.output(shop, &format!("health --config {}", cluster.config()));
         String::from_utf8_lossy(&health.stdout).contains("MAILBOX_FAILING")
@@ -263,32 +423,58 @@ fn check_full_bucket(scene: &Scene) {
     assert!(!is_reported());
     for room in (0..4).rev() {
         let stored = scene.gets(shop, "ls mailbox").as_array().unwrap().len();
-        cluster.run(&words(&format!("bucket set mailbox --max-objects {}", stored + room)));
+        cluster.run(&words(&format!(
+            "bucket set mailbox --max-objects {}",
+            stored + room
+        )));
         scene.fails(alice, "message send --order 1 lost", "bad_config");
         assert_ne!(scene.texts(alice, "--order 1")[0], "lost");
     }
     cluster.run(&words("bucket set mailbox --max-bytes 1K"));
-    scene.sends(alice, &format!("order place TEA MUG --address {} --mailbox {url}", cluster.path("home")));
+    scene.sends(
+        alice,
+        &format!(
+            "order place TEA MUG --address {} --mailbox {url}",
+            cluster.path("home")
+        ),
+    );
     wmall_tests::wait_until("health reports the mailbox", LONG, is_reported);
-    assert_says(&Browser::new(&cluster.folder()).request("GET /healthz/mail", "").0, "503");
+    assert_says(
+        &Browser::new(&cluster.folder())
+            .request("GET /healthz/mail", "")
+            .0,
+        "503",
+    );
 }
 
 #[test]
 fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let scene = &Scene::new();
-    let Scene { cluster, shop, alice, bob, url } = scene;
+    let Scene {
+        cluster,
+        shop,
+        alice,
+        bob,
+        url,
+    } = scene;
     let arbiter = &User::of_devnet(cluster, "arbiter");
     let till = &User::new(cluster, "till");
-    let [to_alice, to_bob] = [alice, bob].map(|user| format!("message send --to {} {MARK}", user.address));
+    let [to_alice, to_bob] =
+        [alice, bob].map(|user| format!("message send --to {} {MARK}", user.address));
     scene.fails(shop, &to_bob, "no_reader_key");
     scene.sends(shop, "message register");
     scene.fails(bob, "message send --to TEA hello", "not_registered");
-    [alice, bob, arbiter].into_iter().for_each(|user| scene.sends(user, "message register"));
+    [alice, bob, arbiter]
+        .into_iter()
+        .for_each(|user| scene.sends(user, "message register"));
     scene.fails(shop, &to_bob, "not_accepted");
     scene.gets(bob, "message follow TEA");
     scene.gets(shop, &to_bob);
     assert_eq!(
-        [scene.texts(bob, "--with TEA"), scene.gets(shop, "message followers")],
+        [
+            scene.texts(bob, "--with TEA"),
+            scene.gets(shop, "message followers")
+        ],
         [json!([MARK]), json!([bob.id()])]
     );
     scene.gets(bob, "message block TEA");
@@ -296,33 +482,65 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
 
     scene.sends(
         alice,
-        &format!("order place TEA MUG --address {} --mailbox {url}", cluster.write("home", MARK.as_bytes())),
+        &format!(
+            "order place TEA MUG --address {} --mailbox {url}",
+            cluster.write("home", MARK.as_bytes())
+        ),
     );
     scene.gets(shop, &to_alice);
     scene.gets(alice, &format!("message send --order 1 {MARK}"));
-    scene.sends(shop, &format!("member staff set {} --right till --daily-limit 9", till.address));
+    scene.sends(
+        shop,
+        &format!(
+            "member staff set {} --right till --daily-limit 9",
+            till.address
+        ),
+    );
     let secret = cluster.path("secret");
     scene.gets(shop, &format!("mall secret -O {secret}"));
     scene.gets(till, "message send --order 1 好的");
     let thread = json!(["好的", MARK]);
-    assert_eq!(scene.texts(till, &format!("--merchant TEA --address-secret {secret}")), thread);
+    assert_eq!(
+        scene.texts(till, &format!("--merchant TEA --address-secret {secret}")),
+        thread
+    );
     assert_eq!(scene.texts(alice, "--order 1"), thread);
-    assert_eq!(scene.texts(till, &format!("--order 1 --address-secret {secret}")), thread);
-    scene.fails(till, &format!("message ls --merchant TEA --with {}", alice.address), "denied");
+    assert_eq!(
+        scene.texts(till, &format!("--order 1 --address-secret {secret}")),
+        thread
+    );
+    scene.fails(
+        till,
+        &format!("message ls --merchant TEA --with {}", alice.address),
+        "denied",
+    );
     scene.fails(bob, "message ls --merchant TEA", "denied");
-    assert_eq!(scene.gets(till, &format!("order address 1 --address-secret {secret}"))["address"], MARK);
+    assert_eq!(
+        scene.gets(till, &format!("order address 1 --address-secret {secret}"))["address"],
+        MARK
+    );
 
     let disclose = format!("message disclose 1 --arbiter {}", arbiter.address);
     scene.fails(alice, &disclose, "not_disputed");
     scene.fails(arbiter, &to_alice, "not_accepted");
-    for (user, step) in [(shop, "accept 1"), (shop, "ship 1"), (alice, "dispute 1 --reason late")] {
+    for (user, step) in [
+        (shop, "accept 1"),
+        (shop, "ship 1"),
+        (alice, "dispute 1 --reason late"),
+    ] {
         scene.sends(user, &format!("order {step}"));
     }
     assert_eq!(scene.texts(arbiter, "--order 1"), json!([]));
-    [alice, shop].into_iter().for_each(|party| drop(scene.gets(party, &disclose)));
+    [alice, shop]
+        .into_iter()
+        .for_each(|party| drop(scene.gets(party, &disclose)));
     assert_eq!(scene.texts(arbiter, "--order 1"), thread);
     // The operator's token reads the order, so it is the service that rejects another buyer's key.
-    scene.fails(bob, &format!("order forget 1 --config {}", cluster.config()), "no order with this number");
+    scene.fails(
+        bob,
+        &format!("order forget 1 --config {}", cluster.config()),
+        "no order with this number",
+    );
     assert_eq!(wmall_tests::canary::files_with(cluster, MARK), [""; 0]);
     assert!(
         !wmall_tests::canary::files_with(cluster, "sent_ms").is_empty(),
@@ -334,11 +552,19 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     scene.gets(arbiter, &to_alice);
     check_full_bucket(scene);
 
-    cluster.run(&words("bucket lifecycle set mailbox messages --prefix messages/ --older-than 1s --expire"));
-    cluster.wait_answer(&words("ls mailbox/messages/"), "the messages are deleted", LONG, |all| {
-        all[0].is_null()
-    });
-    assert_eq!(scene.gets(bob, "message contacts")["blocked"], json!([shop.id()]));
+    cluster.run(&words(
+        "bucket lifecycle set mailbox messages --prefix messages/ --older-than 1s --expire",
+    ));
+    cluster.wait_answer(
+        &words("ls mailbox/messages/"),
+        "the messages are deleted",
+        LONG,
+        |all| all[0].is_null(),
+    );
+    assert_eq!(
+        scene.gets(bob, "message contacts")["blocked"],
+        json!([shop.id()])
+    );
     cluster.run(&words("bucket lifecycle rm mailbox messages"));
     scene.fails(shop, &to_alice, "does not expire messages");
 }

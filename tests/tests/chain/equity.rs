@@ -10,8 +10,8 @@ use super::*;
 #[ignore = "test-all: waits for three periods of rewards"]
 fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     let cluster = &up_in_production(&["2", "--equity"]);
-    let [tea, noodle, gateway, operator] =
-        ["merchant-1", "merchant-2", "gateway", "operator"].map(|name| User::of_devnet(cluster, name));
+    let [tea, noodle, gateway, operator] = ["merchant-1", "merchant-2", "gateway", "operator"]
+        .map(|name| User::of_devnet(cluster, name));
     let [alice, host] = ["alice", "host"].map(|name| User::new(cluster, name));
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
     let awaits = |command: &str, holds: &dyn Fn(&Value) -> bool| {
@@ -19,7 +19,13 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     };
 
     cluster.put_files(0..2, 100_000, &[]);
-    sends(&gateway, &format!("reserve attest {} --amount 9000 --reference bank-1", alice.address));
+    sends(
+        &gateway,
+        &format!(
+            "reserve attest {} --amount 9000 --reference bank-1",
+            alice.address
+        ),
+    );
     sends(
         &alice,
         &format!(
@@ -32,20 +38,36 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     sends(&tea, &format!("chain allowance grant {}", host.address));
     sends(
         &host,
-        &format!("node payout {} --node-config {}", host.address, cluster.node_config("data-1").display()),
+        &format!(
+            "node payout {} --node-config {}",
+            host.address,
+            cluster.node_config("data-1").display()
+        ),
     );
     // With `=`, the command gets the node operator's configuration, which can sample the store.
-    let attest = format!("node attest --key={} --state {}", operator.key, cluster.path("attestor"));
+    let attest = format!(
+        "node attest --key={} --state {}",
+        operator.key,
+        cluster.path("attestor")
+    );
     let _attestor = Running(cluster.spawn(&words(&attest)));
 
     sends(&tea, "market sell WMALL --amount 300 --price 0.5");
     for _ in 0..2 {
-        sends(&alice, "market buy WMALL --amount 100 --price 0.7 --reference first");
+        sends(
+            &alice,
+            "market buy WMALL --amount 100 --price 0.7 --reference first",
+        );
     }
-    awaits("market book WMALL", &|book| book["auctions"][0]["price"] == "50000000");
+    awaits("market book WMALL", &|book| {
+        book["auctions"][0]["price"] == "50000000"
+    });
     let rest = cluster.json(&["market", "orders", &tea.address]);
     assert_eq!(rest[0]["terms"]["units"], "200000000");
-    sends(&tea, &format!("market cancel {}", rest[0]["id"].as_str().unwrap()));
+    sends(
+        &tea,
+        &format!("market cancel {}", rest[0]["id"].as_str().unwrap()),
+    );
 
     let swap = cluster.path("swap");
     let offer = format!(
@@ -53,7 +75,10 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
         alice.address, noodle.key
     );
     assert_says(&cluster.run(&words(&offer)), "500.0000 POINT");
-    assert_says(&host.fails(cluster, &["chain", "draft", "sign", &swap]), "does not sign");
+    assert_says(
+        &host.fails(cluster, &["chain", "draft", "sign", &swap]),
+        "does not sign",
+    );
     cluster.run(&["chain", "draft", "sign", "--key", &alice.key, &swap]);
     wait_for_receipt(cluster, &cluster.json(&["chain", "submit", &swap]));
     let wmall = cluster.json(&["equity", "show"])["asset"].as_u64().unwrap();

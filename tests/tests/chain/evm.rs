@@ -21,10 +21,20 @@ struct Both {
 }
 
 fn script(name: &str, args: &[&str]) -> String {
-    let script = wmall_tests::repository().join("client/contracts/test").join(name);
-    let output =
-        std::process::Command::new("timeout").args(["180", "node"]).arg(script).args(args).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let script = wmall_tests::repository()
+        .join("client/contracts/test")
+        .join(name);
+    let output = std::process::Command::new("timeout")
+        .args(["180", "node"])
+        .arg(script)
+        .args(args)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).unwrap().trim().into()
 }
 
@@ -45,7 +55,11 @@ impl Both {
 
     fn rpc(&self, method: &str, params: Value) -> Value {
         self.runtime
-            .block_on(wmall_evm::Node::new(&self.url, false).unwrap().request(method, params))
+            .block_on(
+                wmall_evm::Node::new(&self.url, false)
+                    .unwrap()
+                    .request(method, params),
+            )
             .unwrap()
     }
 
@@ -66,12 +80,16 @@ impl Both {
     }
 
     fn evm(&self, command: &str) -> Value {
-        self.cluster.json(&words(&format!("evm {command} --rpc {}", self.url)))
+        self.cluster
+            .json(&words(&format!("evm {command} --rpc {}", self.url)))
     }
 
     /// Returns the address of a new key, once it has ether.
     fn funded(&self, identity: &Value) -> String {
-        self.rpc("anvil_setBalance", json!([identity["address"], "0xffffffffffffffffff"]));
+        self.rpc(
+            "anvil_setBalance",
+            json!([identity["address"], "0xffffffffffffffffff"]),
+        );
         text(&identity["address"])
     }
 
@@ -79,7 +97,9 @@ impl Both {
     fn init(&self, role: &str, name: &str, settings: &str) -> String {
         let directory = self.cluster.path(name);
         let identity = self.evm(&format!("{role} init --dir {directory}"));
-        let client = self.cluster.signer_config(&["--key", &format!("{directory}/account.key")]);
+        let client = self
+            .cluster
+            .signer_config(&["--key", &format!("{directory}/account.key")]);
         self.cluster.write(
             &format!("{name}/evm.toml"),
             format!("client = {client:?}\npoll = '1s'\nresend = '2s'\n{settings}").as_bytes(),
@@ -104,10 +124,17 @@ impl Both {
 
     fn status(&self) -> Value {
         let status = self.evm("status");
-        let units = |value: &Value| value.as_str().map_or(0, |text| text.parse::<u64>().unwrap());
+        let units = |value: &Value| {
+            value
+                .as_str()
+                .map_or(0, |text| text.parse::<u64>().unwrap())
+        };
         let [minted, pending, released] =
             ["minted", "pending", "released"].map(|name| units(&status["bridge"][name]));
-        assert!(units(&status["token"]["supply"]) <= minted + pending - released, "{status}");
+        assert!(
+            units(&status["token"]["supply"]) <= minted + pending - released,
+            "{status}"
+        );
         status
     }
 
@@ -119,7 +146,9 @@ impl Both {
     }
 
     fn until_state(&self, sent: &Value, state: &str) {
-        self.until(state, |_| self.evm(&format!("show {}", text(&sent["id"])))["state"] == state);
+        self.until(state, |_| {
+            self.evm(&format!("show {}", text(&sent["id"])))["state"] == state
+        });
     }
 }
 
@@ -141,16 +170,26 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     let own = both.funded(&cluster.json(&["evm", "key", "new", &key]));
     let signers = ["liar", "a", "b", "c", "d"]
         .map(|name| both.init("signer", name, &format!("relay = {}", name == "d")));
-    let terms = |signers: &[String]| format!("{} --daily-limit 1000 --minimum 1", signers.join(" "));
+    let terms =
+        |signers: &[String]| format!("{} --daily-limit 1000 --minimum 1", signers.join(" "));
     enact(
         cluster,
-        &words(&format!("evm deploy {} --evm-key {key} --rpc {}", terms(&signers[..4]), both.url)),
+        &words(&format!(
+            "evm deploy {} --evm-key {key} --rpc {}",
+            terms(&signers[..4]),
+            both.url
+        )),
     );
     both.finalize();
     let [_a, _b, killed] = ["a", "b", "c"].map(|name| both.spawn(name, "signer run"));
-    both.until("the bridge opens", |status| status["bridge"]["mandate"]["number"] == 1);
+    both.until("the bridge opens", |status| {
+        status["bridge"]["mandate"]["number"] == 1
+    });
     let token = text(&both.status()["bridge"]["token"]["address"]);
-    assert_says(&cluster.json_any(&["health"]).to_string(), &signers[0][..40]);
+    assert_says(
+        &cluster.json_any(&["health"]).to_string(),
+        &signers[0][..40],
+    );
 
     drop(killed);
     let send = |options: &str| shop.sends(cluster, &words(&format!("evm send {ETHERS} {options}")));
@@ -158,12 +197,25 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     assert_eq!(send("--amount 100 --reference first")["id"], sent["id"]);
     let transfer = serde_json::from_value(sent["id"].clone()).unwrap();
     let lies = Act::Attest(vec![
-        Attestation::Approve { transfer, signature: vec![27; 65] },
-        Attestation::Expired { transfer, block: 1, time_s: u64::MAX },
-        Attestation::Burnt { number: 0, to: alice.id(), units: 99_000_000 },
+        Attestation::Approve {
+            transfer,
+            signature: vec![27; 65],
+        },
+        Attestation::Expired {
+            transfer,
+            block: 1,
+            time_s: u64::MAX,
+        },
+        Attestation::Burnt {
+            number: 0,
+            to: alice.id(),
+            units: 99_000_000,
+        },
     ]);
     let liar = KeyFile::load(cluster.path("liar/account.key").as_ref()).unwrap();
-    both.runtime.block_on(client(cluster).planner(&liar).run(lies.body())).unwrap();
+    both.runtime
+        .block_on(client(cluster).planner(&liar).run(lies.body()))
+        .unwrap();
     let relay = || both.evm(&format!("relay --evm-key {key}"))["sent"].clone();
     assert_eq!(relay(), 0);
     let _c = both.spawn("c", "signer run");
@@ -172,11 +224,19 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     both.reorganise();
     assert_eq!(both.balance(&token, ETHERS), 0);
     both.until("it is minted again", |_| relay() == 1);
-    script("ethers.mjs", &[&both.url, &token, "transfer", &own, "60000000"]);
+    script(
+        "ethers.mjs",
+        &[&both.url, &token, "transfer", &own, "60000000"],
+    );
     both.finalize();
 
     // The signers see the first burn, and a time past the deadline, while neither is final.
-    let burn = |amount| both.evm(&format!("return {} --amount {amount} --evm-key {key}", alice.address));
+    let burn = |amount| {
+        both.evm(&format!(
+            "return {} --amount {amount} --evm-key {key}",
+            alice.address
+        ))
+    };
     both.rpc("evm_increaseTime", json!([1800]));
     burn(50);
     let late = send("--amount 7 --ttl 20m");
@@ -190,23 +250,44 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     both.until_state(&late, "refunded");
 
     both.operate("liar", "pause");
-    enact(cluster, &words(&format!("evm committee {}", terms(&signers[1..]))));
-    assert_says(&shop.fails(cluster, &words(&format!("evm send {own} --amount 1"))), "paused");
+    enact(
+        cluster,
+        &words(&format!("evm committee {}", terms(&signers[1..]))),
+    );
+    assert_says(
+        &shop.fails(cluster, &words(&format!("evm send {own} --amount 1"))),
+        "paused",
+    );
     let _d = both.spawn("d", "signer run");
-    both.until("the token has the new committee", |status| status["token"]["committee"] == 2);
+    both.until("the token has the new committee", |status| {
+        status["token"]["committee"] == 2
+    });
     both.finalize();
-    both.until("the ledger has it", |status| status["bridge"]["mandate"]["number"] == 2);
-    ["a", "b", "d"].iter().for_each(|name| both.operate(name, "resume"));
+    both.until("the ledger has it", |status| {
+        status["bridge"]["mandate"]["number"] == 2
+    });
+    ["a", "b", "d"]
+        .iter()
+        .for_each(|name| both.operate(name, "resume"));
     both.until_state(&send("--amount 5"), "awaits_finality");
     both.finalize();
     both.until("all is settled", |status| {
         status["bridge"]["pending"] == "0" && status["problems"] == json!([])
     });
     let cover = format!("evm cover --amount 1 --rpc {}", both.url);
-    assert_says(&shop.fails(cluster, &words(&cover)), "only 0 WMALL is unbacked");
-    assert_eq!([ETHERS, &own].map(|holder| both.balance(&token, holder)), [45 * MILLION, 30 * MILLION]);
+    assert_says(
+        &shop.fails(cluster, &words(&cover)),
+        "only 0 WMALL is unbacked",
+    );
     assert_eq!(
-        alice.balance(cluster, cluster.json(&["equity", "show"])["asset"].as_u64().unwrap()),
+        [ETHERS, &own].map(|holder| both.balance(&token, holder)),
+        [45 * MILLION, 30 * MILLION]
+    );
+    assert_eq!(
+        alice.balance(
+            cluster,
+            cluster.json(&["equity", "show"])["asset"].as_u64().unwrap()
+        ),
         30_000_000
     );
 }
@@ -223,35 +304,66 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     let own = both.funded(&cluster.json(&["evm", "key", "new", &key]));
     let coin = script("ethers.mjs", &[&both.url]);
     let [payee, blocked] = [1, 2].map(|digit| format!("0x{digit:1<40}"));
-    script("ethers.mjs", &[&both.url, &coin, "transfer", &own, &(500 * PRICE).to_string()]);
-    script("ethers.mjs", &[&both.url, &coin, "setBlocked", &blocked, "true"]);
+    script(
+        "ethers.mjs",
+        &[
+            &both.url,
+            &coin,
+            "transfer",
+            &own,
+            &(500 * PRICE).to_string(),
+        ],
+    );
+    script(
+        "ethers.mjs",
+        &[&both.url, &coin, "setBlocked", &blocked, "true"],
+    );
     // No other test listens on this address.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let ops = format!("127.{}.{middle}.{low}:7790", high + 100);
     let identity = both.init("gateway", "coins", &format!("ops.listen = {ops:?}"));
     enact(
         cluster,
-        &words(&format!("member admit {} --name Coins --role gateway", identity.split(':').next().unwrap())),
+        &words(&format!(
+            "member admit {} --name Coins --role gateway",
+            identity.split(':').next().unwrap()
+        )),
     );
     let _deploying = both.spawn(
         "coins",
-        &format!("vault --coin {coin} --price 0.14 --owner {ETHERS} --daily-limit 1000 --minimum 2"),
+        &format!(
+            "vault --coin {coin} --price 0.14 --owner {ETHERS} --daily-limit 1000 --minimum 2"
+        ),
     );
     both.until("the vault is published", |status| {
         both.finalize();
         status["terms"][0]["price"] == "0.14"
     });
     let daemon = both.spawn("coins", "gateway run");
-    let deposit = |amount| both.evm(&format!("deposit {} --amount {amount} --evm-key {key}", alice.address));
+    let deposit = |amount| {
+        both.evm(&format!(
+            "deposit {} --amount {amount} --evm-key {key}",
+            alice.address
+        ))
+    };
     deposit(400);
-    both.until("the daemon reports", |status| status["problems"] == json!([]));
+    both.until("the daemon reports", |status| {
+        status["problems"] == json!([])
+    });
     both.reorganise();
     deposit(100);
     both.finalize();
-    both.until("the deposit is credited", |_| alice.balance(cluster, 1) == 1_000_000);
+    both.until("the deposit is credited", |_| {
+        alice.balance(cluster, 1) == 1_000_000
+    });
 
     let withdraw = |to: &str, amount| {
-        alice.sends(cluster, &words(&format!("evm withdraw {to} --amount {amount} --reference {amount}")))
+        alice.sends(
+            cluster,
+            &words(&format!(
+                "evm withdraw {to} --amount {amount} --reference {amount}"
+            )),
+        )
     };
     both.until_state(&withdraw(&blocked, 5), "refunded");
     let backup = std::fs::read(cluster.path("coins/queue.json")).unwrap();
@@ -283,15 +395,24 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     let daemon = both.spawn("coins", "gateway run");
     both.until_state(&stuck, "awaits_finality");
     both.finalize();
-    let is_idle = |text: String| text.contains("wmall_evm_queued 0") && text.contains("wmall_evm_healthy 1");
-    both.until("the queue is empty", |_| http_get(&ops, "/metrics").is_ok_and(is_idle));
-    assert_eq!((both.balance(&coin, &payee), alice.balance(cluster, 1)), (30 * PRICE, 699_700));
+    let is_idle =
+        |text: String| text.contains("wmall_evm_queued 0") && text.contains("wmall_evm_healthy 1");
+    both.until("the queue is empty", |_| {
+        http_get(&ops, "/metrics").is_ok_and(is_idle)
+    });
+    assert_eq!(
+        (both.balance(&coin, &payee), alice.balance(cluster, 1)),
+        (30 * PRICE, 699_700)
+    );
 
     // A successor chain can lack the withdrawal of a payout. Here the vault's owner makes such a payout.
     let vault = text(&both.status()["vaults"][0]["address"]);
     let lost = wmall_evm::payout_id(&alice.id(), 30_000, &format!("{payee} 3"));
     let pay = format!("0x054f03d7{lost}{:0>64}{:064x}", &payee[2..], 30_000);
-    both.rpc("eth_sendTransaction", json!([{ "from": ETHERS, "to": vault, "data": pay }]));
+    both.rpc(
+        "eth_sendTransaction",
+        json!([{ "from": ETHERS, "to": vault, "data": pay }]),
+    );
     deposit(50);
     let until_reported = |parts: &[&str]| {
         both.until(parts[0], |_| {
@@ -301,13 +422,18 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
                 .output()
                 .unwrap()
                 .stdout;
-            parts.iter().all(|part| String::from_utf8_lossy(&body).contains(part))
+            parts
+                .iter()
+                .all(|part| String::from_utf8_lossy(&body).contains(part))
         })
     };
     until_reported(&["lacks 1 of", "worth less"]);
     drop(daemon);
     let settings = std::fs::read_to_string(cluster.path("coins/evm.toml")).unwrap();
-    cluster.write("coins/evm.toml", format!("lost_payouts = 1\n{settings}").as_bytes());
+    cluster.write(
+        "coins/evm.toml",
+        format!("lost_payouts = 1\n{settings}").as_bytes(),
+    );
     let _daemon = both.spawn("coins", "gateway run");
     until_reported(&["worth less"]);
     both.finalize();

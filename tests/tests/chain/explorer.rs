@@ -35,11 +35,17 @@ async fn scene(cluster: &Cluster) -> Scene {
     );
     shop.sends(
         cluster,
-        &words(&format!("member staff set {} --right till --daily-limit 5000", till.address)),
+        &words(&format!(
+            "member staff set {} --right till --daily-limit 5000",
+            till.address
+        )),
     );
     let award = |(user, units): (&User, u64)| Entry {
         reference: format!("sale-{units}"),
-        change: Change::Award { customer: Customer::Account(user.id()), units },
+        change: Change::Award {
+            customer: Customer::Account(user.id()),
+            units,
+        },
     };
     let act = wmall_chain_runtime::points::Act::Record {
         merchant: shop.id(),
@@ -55,31 +61,68 @@ async fn scene(cluster: &Cluster) -> Scene {
     alice.sends(cluster, &words("exchange convert TEA NOODLE --points 500"));
     let paid = alice.sends(
         cluster,
-        &words(&format!("chain transfer {} 25 --asset TEA --memo ==1+1 --reference @lunch", shop.address)),
+        &words(&format!(
+            "chain transfer {} 25 --asset TEA --memo ==1+1 --reference @lunch",
+            shop.address
+        )),
     );
     wait_for(cluster, "the payment is final everywhere", |status| {
         status["final_height"].as_u64() >= paid["height"].as_u64()
     });
-    Scene { shop, till, alice, bob, batch, payment: paid["id"].as_str().unwrap().parse().unwrap() }
+    Scene {
+        shop,
+        till,
+        alice,
+        bob,
+        batch,
+        payment: paid["id"].as_str().unwrap().parse().unwrap(),
+    }
 }
 
-fn check_figures(cluster: &Cluster, Scene { alice, batch, payment, .. }: &Scene) {
-    let (browser, account) = (signed_in(cluster, alice), format!("/accounts/{}", alice.address));
+fn check_figures(
+    cluster: &Cluster,
+    Scene {
+        alice,
+        batch,
+        payment,
+        ..
+    }: &Scene,
+) {
+    let (browser, account) = (
+        signed_in(cluster, alice),
+        format!("/accounts/{}", alice.address),
+    );
     let running = |query: &str| {
         let page = browser.json(&format!("{account}?{query}"));
-        Vec::from_iter(page["history"].as_array().unwrap().iter().map(|row| row["balance"]["amount"].clone()))
+        Vec::from_iter(
+            page["history"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|row| row["balance"]["amount"].clone()),
+        )
     };
-    wait_until("the index has the payment", LONG, || running("asset=TEA") == ["375", "400", "900"]);
+    wait_until("the index has the payment", LONG, || {
+        running("asset=TEA") == ["375", "400", "900"]
+    });
     assert_eq!(running("asset=TEA&direction=in"), ["900"]);
     assert!(running("to=2001-01-01").is_empty());
     let history = browser.json(&account).to_string();
     assert_says(&history, "Converted 500 TEA to 125 NOODLE");
     assert!(
-        ![history, browser.json(&format!("/transactions/{batch}")).to_string()].concat().contains("777 TEA")
+        ![
+            history,
+            browser.json(&format!("/transactions/{batch}")).to_string()
+        ]
+        .concat()
+        .contains("777 TEA")
     );
     let csv = String::from_utf8(browser.file(&format!("{account}/history.csv?asset=TEA"))).unwrap();
     assert_says(&csv, "TEA,-25,375,'==1+1,'@lunch\r\n");
-    assert_says(&browser.request("GET /search?q=%40lunch", "").0, &format!("/transactions/{payment}"));
+    assert_says(
+        &browser.request("GET /search?q=%40lunch", "").0,
+        &format!("/transactions/{payment}"),
+    );
 
     let chain = client(cluster);
     for (path, fact) in [
@@ -91,7 +134,9 @@ fn check_figures(cluster: &Cluster, Scene { alice, batch, payment, .. }: &Scene)
     ] {
         let mut file = browser.file(&path);
         assert_says(
-            &cluster.run(&["chain", "verify", "--proof", &cluster.write("proof", &file)]).to_lowercase(),
+            &cluster
+                .run(&["chain", "verify", "--proof", &cluster.write("proof", &file)])
+                .to_lowercase(),
             fact,
         );
         let middle = file.len() / 2;
@@ -102,8 +147,22 @@ fn check_figures(cluster: &Cluster, Scene { alice, batch, payment, .. }: &Scene)
 
 /// Validator 4 gets TLS and tokens. Each role must get exactly the calls that its letter is listed for.
 async fn check_tokens(cluster: &Cluster, scene: &Scene) {
-    let Scene { shop, till, alice, bob, batch, payment } = scene;
-    let (home, mut remote) = (cluster.node_config("validator-4").parent().unwrap().to_owned(), String::new());
+    let Scene {
+        shop,
+        till,
+        alice,
+        bob,
+        batch,
+        payment,
+    } = scene;
+    let (home, mut remote) = (
+        cluster
+            .node_config("validator-4")
+            .parent()
+            .unwrap()
+            .to_owned(),
+        String::new(),
+    );
     cluster.reconfigure("validator-4", |raw| {
         remote = let_in(cluster, &home, raw);
         wmall_tests::section(raw, "rpc").insert("index_blocks".into(), 10_000.into());
@@ -117,11 +176,19 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
         ('x', "auditor".into()),
     ];
     for (letter, role) in roles {
-        let token = cluster
-            .run(&words(&format!("chain token {} {letter} --role {role}", home.join("tokens").display())));
+        let token = cluster.run(&words(&format!(
+            "chain token {} {letter} --role {role}",
+            home.join("tokens").display()
+        )));
         std::fs::write(home.join("token"), token).unwrap();
-        let config = ClientConfig::load(Path::new(&remote)).unwrap().chain.unwrap();
-        let (chain, started) = (ChainClient::new(&config, LONG).unwrap(), std::time::Instant::now());
+        let config = ClientConfig::load(Path::new(&remote))
+            .unwrap()
+            .chain
+            .unwrap();
+        let (chain, started) = (
+            ChainClient::new(&config, LONG).unwrap(),
+            std::time::Instant::now(),
+        );
         let rpc = loop {
             match chain.any().await {
                 Ok(rpc) if rpc.status().await.is_ok_and(|status| !status.is_behind()) => break rpc,
@@ -145,32 +212,75 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
         let activity = |feed| rpc.activity(feed, ActivityFilter::default(), 100);
         for (name, allowed, result) in [
             ("block", "vabhsx", rpc.block(Some(1)).await.err()),
-            ("rate", "vabhsx", rpc.query("exchange".into(), json!({ "rate": shop.id() })).await.err()),
+            (
+                "rate",
+                "vabhsx",
+                rpc.query("exchange".into(), json!({ "rate": shop.id() }))
+                    .await
+                    .err(),
+            ),
             ("account", "ax", rpc.account(own, None).await.err()),
-            ("account page", "ax", rpc.account_page(own, None).await.err()),
-            ("state", "ax", rpc.state_proof(Hex(holding_key(&alice.id(), AssetId(2)))).await.err()),
-            ("history", "ax", rpc.history(Subject::Account(own), PlaceView::default(), 9).await.err()),
+            (
+                "account page",
+                "ax",
+                rpc.account_page(own, None).await.err(),
+            ),
+            (
+                "state",
+                "ax",
+                rpc.state_proof(Hex(holding_key(&alice.id(), AssetId(2))))
+                    .await
+                    .err(),
+            ),
+            (
+                "history",
+                "ax",
+                rpc.history(Subject::Account(own), PlaceView::default(), 9)
+                    .await
+                    .err(),
+            ),
             ("activity", "ax", activity(Feed::Account(own)).await.err()),
             ("simulation", "ax", rpc.simulate(draft).await.err()),
             ("payment", "asx", rpc.transaction(*payment).await.err()),
             ("batch", "hsx", rpc.receipt(*batch).await.err()),
             ("supply", "sx", activity(Feed::Supply(2)).await.err()),
-            ("staff", "sx", rpc.query("members".into(), json!({ "staff": shop.id() })).await.err()),
+            (
+                "staff",
+                "sx",
+                rpc.query("members".into(), json!({ "staff": shop.id() }))
+                    .await
+                    .err(),
+            ),
             ("holders", "x", rpc.holders(2, None).await.err()),
-            ("relayed", "x", rpc.request::<Value, _>(&format!("chain_account@{own}"), [own]).await.err()),
+            (
+                "relayed",
+                "x",
+                rpc.request::<Value, _>(&format!("chain_account@{own}"), [own])
+                    .await
+                    .err(),
+            ),
             (
                 "relayed for another",
                 "",
-                rpc.request::<Value, _>(&format!("chain_account@{}", bob.address), [own]).await.err(),
+                rpc.request::<Value, _>(&format!("chain_account@{}", bob.address), [own])
+                    .await
+                    .err(),
             ),
             ("whole block", "x", rpc.block_proof(1).await.err()),
         ] {
             let result = result.map(|error| ChainError::from(error).to_string());
-            assert_eq!(result.is_none(), allowed.contains(letter), "{name} as {role}: {result:?}");
+            assert_eq!(
+                result.is_none(),
+                allowed.contains(letter),
+                "{name} as {role}: {result:?}"
+            );
             result.inspect(|why| assert_says(why, "role"));
         }
         if letter == 'b' {
-            let page = rpc.history(Subject::Account(bob.id().into()), PlaceView::default(), 9).await.unwrap();
+            let page = rpc
+                .history(Subject::Account(bob.id().into()), PlaceView::default(), 9)
+                .await
+                .unwrap();
             assert_eq!(page.entries.len(), 1);
             assert!(
                 page.entries[0].transaction.0.is_empty()
@@ -201,7 +311,10 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
     }
     let auditor = signed_in(cluster, &User::operator(cluster));
     let holders = auditor.json("/assets/TEA/holders");
-    assert_eq!([0, 1, 2].map(|at| holders["holders"][at]["balance"]["units"].clone()), ["777", "375", "25"]);
+    assert_eq!(
+        [0, 1, 2].map(|at| holders["holders"][at]["balance"]["units"].clone()),
+        ["777", "375", "25"]
+    );
     assert_says(&auditor.json("/")["transactions"][0].to_string(), "25 TEA");
     assert_eq!(visitor.json("/")["transactions"][0]["summary"], Value::Null);
     let call = json!({ "id": 1, "method": "chain_account", "params": [scene.alice.address] });
@@ -219,12 +332,23 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
     let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
     let (operator, payee) = (User::operator(cluster), User::new(cluster, "payee"));
     let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
-    let (browser, block) = (signed_in(cluster, &payee), format!("/blocks/{}", paid["height"]));
-    wait_until("the block is archived", LONG, || browser.json(&block)["disks"][0]["node"] == "data-1");
+    let (browser, block) = (
+        signed_in(cluster, &payee),
+        format!("/blocks/{}", paid["height"]),
+    );
+    wait_until("the block is archived", LONG, || {
+        browser.json(&block)["disks"][0]["node"] == "data-1"
+    });
     let page = browser.json(&block);
-    assert_eq!(page["redundancy"], "warning", "a single copy survives no loss");
+    assert_eq!(
+        page["redundancy"], "warning",
+        "a single copy survives no loss"
+    );
     assert_says(&page["transactions"][0].to_string(), "Sent 0.07");
-    assert_eq!(browser.json(&format!("/accounts/{}", payee.address))["balances"][0]["balance"]["units"], "7");
+    assert_eq!(
+        browser.json(&format!("/accounts/{}", payee.address))["balances"][0]["balance"]["units"],
+        "7"
+    );
     for path in ["/", "/assets", "/assets/0", "/members"] {
         assert!(browser.json(path)["title"].is_string());
     }
@@ -233,25 +357,47 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "test-all: needs Chromium"]
 async fn consumers_merchants_and_the_council_work_in_a_browser() {
-    let cluster =
-        &up_with_merchants(&["2", "--explorer", "--equity", "--settlement-period", "20s", "--production"]);
+    let cluster = &up_with_merchants(&[
+        "2",
+        "--explorer",
+        "--equity",
+        "--settlement-period",
+        "20s",
+        "--production",
+    ]);
     // The merchant disputes a statement, whose window must not end meanwhile.
-    decide(cluster, &words("parameters --set settlement.dispute_s=3600"));
+    decide(
+        cluster,
+        &words("parameters --set settlement.dispute_s=3600"),
+    );
     decide(cluster, &["seats"]);
-    wait_for(cluster, "the parameter is in force", |status| status["epoch"] == 1);
+    wait_for(cluster, "the parameter is in force", |status| {
+        status["epoch"] == 1
+    });
     // That also postpones the statements' fees, so the dividends come from a spread, which is paid immediately.
     let noodle = User::of_devnet(cluster, "merchant-2");
-    for command in ["exchange mode spread", "exchange buy NOODLE --points 50000", "exchange mode settled"] {
+    for command in [
+        "exchange mode spread",
+        "exchange buy NOODLE --points 50000",
+        "exchange mode settled",
+    ] {
         noodle.sends(cluster, &words(command));
     }
     // The council gets a second key, so that its decisions need two signatures.
-    let (chain, operator) = (client(cluster), KeyFile::load(User::operator(cluster).key.as_ref()).unwrap());
+    let (chain, operator) = (
+        client(cluster),
+        KeyFile::load(User::operator(cluster).key.as_ref()).unwrap(),
+    );
     let second = KeyFile::generate().unwrap();
-    second.save(&cluster.folder().join("accounts/councillor.key")).unwrap();
+    second
+        .save(&cluster.folder().join("accounts/councillor.key"))
+        .unwrap();
     let mut keys = vec![operator.public(), second.public()];
     keys.sort();
-    let mut decision =
-        chain.draft(wmall_chain_runtime::keys::SetKeys { keys, threshold: 2 }.body()).await.unwrap();
+    let mut decision = chain
+        .draft(wmall_chain_runtime::keys::SetKeys { keys, threshold: 2 }.body())
+        .await
+        .unwrap();
     operator.add_to(&mut decision);
     assert_eq!(chain.send(&decision).await.unwrap().receipt.code, 0);
 
@@ -261,7 +407,10 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
 #[test]
 #[ignore = "test-all: needs Chromium"]
 fn customers_and_cashiers_use_their_phones_in_both_languages() {
-    in_browser(&up_with_merchants(&["2", "--explorer", "--production"]), "phones");
+    in_browser(
+        &up_with_merchants(&["2", "--explorer", "--production"]),
+        "phones",
+    );
 }
 
 #[test]
@@ -276,5 +425,9 @@ pub(crate) fn in_browser(cluster: &Cluster, script: &str) {
         .args([wmall_tests::binary(), cluster.folder()])
         .output()
         .expect("no node; `make test-tools` installs it");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
 }

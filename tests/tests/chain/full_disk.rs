@@ -9,7 +9,11 @@ use super::*;
 
 /// Grows `filler` until at most `left` bytes are free on its file system.
 fn fill(filler: &Path, left: u64) {
-    let mut file = std::fs::File::options().create(true).append(true).open(filler).unwrap();
+    let mut file = std::fs::File::options()
+        .create(true)
+        .append(true)
+        .open(filler)
+        .unwrap();
     while free_bytes(filler).unwrap() > left {
         file.write_all(&[7; 1 << 20]).unwrap();
     }
@@ -19,7 +23,10 @@ fn fill(filler: &Path, left: u64) {
 /// for votes.
 fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     fill(filler, 120 << 20);
-    let (mut victim, key) = (Beside::run(config), cluster.folder().join("accounts/operator.key"));
+    let (mut victim, key) = (
+        Beside::run(config),
+        cluster.folder().join("accounts/operator.key"),
+    );
     wait_for(cluster, "it starts on that disk", is_active);
     for seed in 0.. {
         if victim.has_ended() {
@@ -27,10 +34,23 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
         }
         assert!(seed < 20, "it runs on: {}", victim.log());
         let file = cluster.write("large", &wmall_tests::bytes(seed, 17 << 20));
-        cluster.run(&["chain", "ingest", "--key", &key.display().to_string(), &file]);
+        cluster.run(&[
+            "chain",
+            "ingest",
+            "--key",
+            &key.display().to_string(),
+            &file,
+        ]);
     }
-    assert!(victim.code() == 1 && victim.log().contains("cannot write to the `b"), "{}", victim.log());
-    assert!(free_bytes(filler).unwrap() > 64 << 20, "the room for votes is taken");
+    assert!(
+        victim.code() == 1 && victim.log().contains("cannot write to the `b"),
+        "{}",
+        victim.log()
+    );
+    assert!(
+        free_bytes(filler).unwrap() > 64 << 20,
+        "the room for votes is taken"
+    );
 }
 
 /// With a nearly full disk, a validator rejects its own users' transactions but keeps voting, so nobody else
@@ -54,19 +74,37 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     let filler = disk.path().join("filler");
     fill(&filler, 320 << 20);
 
-    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
-    let only = wmall_client::ChainConfig { validators: config.validators[3..].to_vec(), ..config };
+    let config = ClientConfig::load(Path::new(&cluster.config()))
+        .unwrap()
+        .chain
+        .unwrap();
+    let only = wmall_client::ChainConfig {
+        validators: config.validators[3..].to_vec(),
+        ..config
+    };
     let client = ChainClient::new(&only, Duration::from_secs(2)).unwrap();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let body = Record { topic: "full".into(), data: Vec::new() }.body();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let body = Record {
+        topic: "full".into(),
+        data: Vec::new(),
+    }
+    .body();
     let key = KeyFile::generate().unwrap();
-    let refused = runtime.block_on(client.act(&key, body.clone())).unwrap_err().to_string();
+    let refused = runtime
+        .block_on(client.act(&key, body.clone()))
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("disk is nearly full"), "{refused}");
     // With another validator down, the chain continues only if this one votes.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     let load = Load::begin(&cluster, 2);
     let height = |validator: usize| {
-        cluster.json_any(&["chain", "status"])["validators"][validator]["final_height"].as_u64().unwrap_or(0)
+        cluster.json_any(&["chain", "status"])["validators"][validator]["final_height"]
+            .as_u64()
+            .unwrap_or(0)
     };
     let before = height(3);
     wait_until("it goes on", LONG, || height(3) > before + 20);
@@ -78,7 +116,14 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it is back with room", is_active);
     let patient = ChainClient::new(&only, LONG).unwrap();
-    assert_eq!(runtime.block_on(patient.act(&key, body)).unwrap().receipt.code, 0);
+    assert_eq!(
+        runtime
+            .block_on(patient.act(&key, body))
+            .unwrap()
+            .receipt
+            .code,
+        0
+    );
     assert_one_chain(&cluster, &acknowledged);
     cluster.devnet("stop", victim, &[]);
 }

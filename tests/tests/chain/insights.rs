@@ -12,14 +12,22 @@ use super::*;
 /// Runs SQL, and returns each row of the last statement on a line.
 pub(super) fn duckdb(sql: &str) -> String {
     let python = wmall_tests::repository().join("target/tools/python/bin/python");
-    let script = "import duckdb, sys\nfor row in duckdb.execute(sys.argv[1]).fetchall(): print(*row)";
+    let script =
+        "import duckdb, sys\nfor row in duckdb.execute(sys.argv[1]).fetchall(): print(*row)";
     // A query that takes over two seconds would print a progress bar among the rows.
-    output_of(Command::new(python).args(["-c", script, &format!("SET enable_progress_bar = false; {sql}")]))
+    output_of(Command::new(python).args([
+        "-c",
+        script,
+        &format!("SET enable_progress_bar = false; {sql}"),
+    ]))
 }
 
 fn at_ms(time: &str) -> u64 {
-    humantime::parse_rfc3339_weak(time).unwrap().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis()
-        as u64
+    humantime::parse_rfc3339_weak(time)
+        .unwrap()
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap()
+        .as_millis() as u64
 }
 
 /// Returns the invoices of known customers, with their original times. An account is a customer's number.
@@ -28,7 +36,8 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
     let mut ids = BTreeMap::new();
     let mut all = BTreeMap::new();
     for row in text.lines().skip(1) {
-        let [invoice, time, customer, code, quantity, price] = Vec::from_iter(row.split(','))[..] else {
+        let [invoice, time, customer, code, quantity, price] = Vec::from_iter(row.split(','))[..]
+        else {
             panic!("{row}")
         };
         let [quantity, price] = [quantity, price].map(|number| number.parse::<u64>().unwrap_or(0));
@@ -44,9 +53,10 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
         });
         let next = ids.len() as u32;
         purchase.value += 10 * quantity * price;
-        purchase
-            .products
-            .extend(code.starts_with(char::is_numeric).then(|| *ids.entry(code).or_insert(next)));
+        purchase.products.extend(
+            code.starts_with(char::is_numeric)
+                .then(|| *ids.entry(code).or_insert(next)),
+        );
     }
     all.into_values().collect()
 }
@@ -54,13 +64,24 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
 #[test]
 #[ignore = "real: needs the Online Retail data"]
 fn segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers() {
-    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else { return };
+    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
+        return;
+    };
     let lines = invoices.with_file_name("lines.csv.gz");
     let all = purchases(&lines);
     let now_ms = at_ms("2011-12-10 00:00:00");
     let mut found = BTreeSet::new();
-    for CustomerScore { account, days, orders, spent, recency, frequency, value, segment, .. } in
-        wmall_data::scores(&all, now_ms)
+    for CustomerScore {
+        account,
+        days,
+        orders,
+        spent,
+        recency,
+        frequency,
+        value,
+        segment,
+        ..
+    } in wmall_data::scores(&all, now_ms)
     {
         let customer = String::from_utf8_lossy(&account.0);
         found.insert(format!(
@@ -77,13 +98,22 @@ fn segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers() {
                 .map(|(later, count)| format!("{} {later} {count}", cohort.month)),
         );
     }
-    let view = format!("CREATE VIEW lines AS FROM read_csv('{}', sample_size = -1);\n", lines.display());
-    let expected =
-        duckdb(&(view + include_str!("../../retail/customers.sql"))).lines().map(String::from).collect();
-    assert_eq!(Vec::from_iter(found.symmetric_difference(&expected).take(9)), [""; 0]);
+    let view = format!(
+        "CREATE VIEW lines AS FROM read_csv('{}', sample_size = -1);\n",
+        lines.display()
+    );
+    let expected = duckdb(&(view + include_str!("../../retail/customers.sql")))
+        .lines()
+        .map(String::from)
+        .collect();
+    assert_eq!(
+        Vec::from_iter(found.symmetric_difference(&expected).take(9)),
+        [""; 0]
+    );
 
-    let (earlier, later): (Vec<_>, Vec<_>) =
-        all.into_iter().partition(|one| one.at_ms < at_ms("2011-11-01 00:00:00"));
+    let (earlier, later): (Vec<_>, Vec<_>) = all
+        .into_iter()
+        .partition(|one| one.at_ms < at_ms("2011-11-01 00:00:00"));
     let best_since = |since| {
         let mut orders = BTreeMap::<u32, i32>::new();
         let recent = earlier.iter().filter(|one| one.at_ms >= at_ms(since));
@@ -100,11 +130,17 @@ fn segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers() {
     let learnt = BoughtTogether::new(earlier).lists(6);
     let mut hits = [0; 3];
     let mut cases = 0;
-    for basket in later.iter().map(|one| BTreeSet::from_iter(&one.products)).filter(|basket| basket.len() > 1)
+    for basket in later
+        .iter()
+        .map(|one| BTreeSet::from_iter(&one.products))
+        .filter(|basket| basket.len() > 1)
     {
         for product in &basket {
             cases += 1;
-            for (hits, list) in hits.iter_mut().zip([learnt.get(product), Some(&best[0]), Some(&best[1])]) {
+            for (hits, list) in
+                hits.iter_mut()
+                    .zip([learnt.get(product), Some(&best[0]), Some(&best[1])])
+            {
                 *hits += u32::from(
                     list.into_iter()
                         .flatten()

@@ -20,7 +20,13 @@ async fn write_until(
     least: Stage,
 ) -> (KeyFile, BTreeSet<Hex>) {
     let mut done = BTreeSet::new();
-    let body = |n: u64| Record { topic: "load".into(), data: n.to_le_bytes().to_vec() }.body();
+    let body = |n: u64| {
+        Record {
+            topic: "load".into(),
+            data: n.to_le_bytes().to_vec(),
+        }
+        .body()
+    };
     for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         // Use a new sender each time, because a block skips a transaction whose nonce is already used.
         if least == Stage::Ordered
@@ -31,12 +37,18 @@ async fn write_until(
         }
         if let Ok(proof) = client.act(&key, body(n)).await {
             assert_eq!(proof.receipt.code, 0);
-            assert!(done.insert(proof.receipt.id.into()), "one transaction, twice");
+            assert!(
+                done.insert(proof.receipt.id.into()),
+                "one transaction, twice"
+            );
         }
     }
     if least == Stage::Ordered {
         // Once this transaction is final, so is everything ordered before it.
-        client.act(&KeyFile::generate().unwrap(), body(0)).await.unwrap();
+        client
+            .act(&KeyFile::generate().unwrap(), body(0))
+            .await
+            .unwrap();
     }
     (key, done)
 }
@@ -57,11 +69,17 @@ impl Load {
                 super::assets::decide(cluster, &["permit", &key.account().address()]);
             }
             std::thread::spawn(move || {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .enable_all()
+                    .build()
+                    .unwrap();
                 runtime.block_on(write_until(&stop, &client, key, least))
             })
         };
-        Self { writers: (0..writers).map(write).collect(), stop }
+        Self {
+            writers: (0..writers).map(write).collect(),
+            stop,
+        }
     }
 
     /// Stops the writers. Returns the keys, and the transactions that were acknowledged.

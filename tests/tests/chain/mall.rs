@@ -14,11 +14,18 @@ const GIF: &[u8] = b"GIF89a\x01\x00\x01\x00\x00\x00\x00;";
 
 /// Asserts that no file of any node has the text.
 fn assert_nowhere(cluster: &Cluster, text: &str) {
-    assert_eq!(wmall_tests::canary::files_with(cluster, text), [""; 0], "these files have {text:?}");
+    assert_eq!(
+        wmall_tests::canary::files_with(cluster, text),
+        [""; 0],
+        "these files have {text:?}"
+    );
 }
 
 fn open_shop(cluster: &Cluster, shop: &User) {
-    assert_says(&shop.fails(cluster, &words("mall open --address-bucket addresses")), "--undelete 0s");
+    assert_says(
+        &shop.fails(cluster, &words("mall open --address-bucket addresses")),
+        "--undelete 0s",
+    );
     for bucket in ["addresses", "products"] {
         cluster.run(&["bucket", "create", bucket]);
     }
@@ -27,28 +34,56 @@ fn open_shop(cluster: &Cluster, shop: &User) {
         "SKU;Product;Name;Variant;Price;Stock;Description;Image;Cost\r\n\
          G1;GREEN;=Green tea;100 g;4,50;20;Picked in spring.;;{COST}\r\nG2;GREEN;;250 g;9,90;5;;;\r\nMUG;;Mug;;12,00;2;;mug.gif;\r\n"
     );
-    let import = ["mall", "import", &cluster.write("catalogue.csv", rows.as_bytes()), "--key", &shop.key];
+    let import = [
+        "mall",
+        "import",
+        &cluster.write("catalogue.csv", rows.as_bytes()),
+        "--key",
+        &shop.key,
+    ];
     assert_says(&cluster.fails(&import).stderr, "has no shop");
-    shop.sends(cluster, &words("mall open --address-bucket addresses --referral 5 --earn 2"));
+    shop.sends(
+        cluster,
+        &words("mall open --address-bucket addresses --referral 5 --earn 2"),
+    );
     assert_says(&cluster.fails(&import).stderr, "--bucket");
     for changed in [2, 0] {
         let imported = cluster.json(&[&import[..], &["--bucket", "products"]].concat());
         assert_eq!(
-            (&imported["products"]["changed"], &imported["ignored_columns"]),
+            (
+                &imported["products"]["changed"],
+                &imported["ignored_columns"]
+            ),
             (&json!(changed), &json!(["cost"]))
         );
-        cluster
-            .wait_answer(&words("mall ls TEA"), "both products are listed", LONG, |all| all[1].is_object());
+        cluster.wait_answer(
+            &words("mall ls TEA"),
+            "both products are listed",
+            LONG,
+            |all| all[1].is_object(),
+        );
     }
 }
 
 /// Deletes the first order's address with a store identity that may not purge.
 fn forget_as_writer(cluster: &Cluster) {
-    let read = |path: &Path| std::fs::read_to_string(path).unwrap().parse::<toml::Table>().unwrap();
+    let read = |path: &Path| {
+        std::fs::read_to_string(path)
+            .unwrap()
+            .parse::<toml::Table>()
+            .unwrap()
+    };
     let file = cluster.user("client", "buyer", &["addresses:write"]);
-    let (mut config, mut chain) =
-        (read(file.as_ref()), read(&cluster.folder().join("client.toml"))["chain"].clone());
-    chain["genesis"] = cluster.folder().join("genesis").display().to_string().into();
+    let (mut config, mut chain) = (
+        read(file.as_ref()),
+        read(&cluster.folder().join("client.toml"))["chain"].clone(),
+    );
+    chain["genesis"] = cluster
+        .folder()
+        .join("genesis")
+        .display()
+        .to_string()
+        .into();
     chain["access"]["authorities"] = cluster.path("net/rpc/rpc.pem").into();
     chain["access"]["token"] = cluster.path("net/rpc/auditor.token").into();
     config.insert("chain".into(), chain);
@@ -63,9 +98,14 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
         visitor.json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
     });
     assert_eq!(visitor.file("/mall/products/2/images/0"), GIF);
-    let (console, [of_shop, of_buyer, of_referrer]) =
-        (format!("/shops/{}", shop.address), [shop, alice, referrer].map(|user| signed_in(cluster, user)));
-    assert_eq!([&of_shop, &of_buyer].map(|party| party.json("/orders/1")["state"].clone()), ["closed"; 2]);
+    let (console, [of_shop, of_buyer, of_referrer]) = (
+        format!("/shops/{}", shop.address),
+        [shop, alice, referrer].map(|user| signed_in(cluster, user)),
+    );
+    assert_eq!(
+        [&of_shop, &of_buyer].map(|party| party.json("/orders/1")["state"].clone()),
+        ["closed"; 2]
+    );
     for stranger in [&visitor, &of_referrer] {
         for path in [
             "/orders/1".into(),
@@ -76,45 +116,88 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
             assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
         }
     }
-    let history = of_referrer.json(&format!("/accounts/{}", referrer.address)).to_string();
-    assert!(history.contains("0.45 POINT") && !history.contains(&alice.address[..10]), "{history}");
+    let history = of_referrer
+        .json(&format!("/accounts/{}", referrer.address))
+        .to_string();
+    assert!(
+        history.contains("0.45 POINT") && !history.contains(&alice.address[..10]),
+        "{history}"
+    );
     let csv = String::from_utf8(of_shop.file(&format!("{console}/sales.csv?by=product"))).unwrap();
-    assert_says(&csv, ",G1,'=Green tea,2,0,9.0000,0.0000\r\n,MUG,Mug,1,1,12.0000,12.0000\r\n");
+    assert_says(
+        &csv,
+        ",G1,'=Green tea,2,0,9.0000,0.0000\r\n,MUG,Mug,1,1,12.0000,12.0000\r\n",
+    );
 }
 
 #[test]
 fn an_order_is_placed_shipped_partly_returned_and_rated() {
     let cluster = &up_in_production(&["2", "--equity", "--explorer"]);
-    let [shop, noodle, gateway, arbiter] =
-        ["merchant-1", "merchant-2", "gateway", "arbiter"].map(|name| User::of_devnet(cluster, name));
+    let [shop, noodle, gateway, arbiter] = ["merchant-1", "merchant-2", "gateway", "arbiter"]
+        .map(|name| User::of_devnet(cluster, name));
     let [alice, referrer] = ["alice", "referrer"].map(|name| User::new(cluster, name));
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
-    let fails =
-        |user: &User, command: &str, cause: &str| assert_says(&user.fails(cluster, &words(command)), cause);
+    let fails = |user: &User, command: &str, cause: &str| {
+        assert_says(&user.fails(cluster, &words(command)), cause)
+    };
     open_shop(cluster, &shop);
     sends(&shop, "ads bid MUG --keyword Tea --amount 25");
-    sends(&gateway, &format!("reserve attest {} --amount 30 --reference bank-1", alice.address));
-    sends(&noodle, &format!("points award --to {} --points 100 --reference lunch", alice.address));
+    sends(
+        &gateway,
+        &format!(
+            "reserve attest {} --amount 30 --reference bank-1",
+            alice.address
+        ),
+    );
+    sends(
+        &noodle,
+        &format!(
+            "points award --to {} --points 100 --reference lunch",
+            alice.address
+        ),
+    );
 
     let address = cluster.write("address.txt", ADDRESS.as_bytes());
-    fails(&alice, &format!("order place TEA MUG=3 --address {address}"), "out_of_stock");
-    fails(&alice, "order place TEA MUG --max-total 11.99", "terms_changed");
+    fails(
+        &alice,
+        &format!("order place TEA MUG=3 --address {address}"),
+        "out_of_stock",
+    );
+    fails(
+        &alice,
+        "order place TEA MUG --max-total 11.99",
+        "terms_changed",
+    );
     let place = format!(
         "order place TEA G1 MUG G1 --address {address} --convert NOODLE=100 --referrer {} --reference cart-1",
         referrer.address
     );
-    assert_eq!([(); 2].map(|()| sends(&alice, &place)["order"].clone()), [1, 1]);
     assert_eq!(
-        (alice.balance(cluster, 1), cluster.json(&["ls", "addresses"]).as_array().unwrap().len()),
+        [(); 2].map(|()| sends(&alice, &place)["order"].clone()),
+        [1, 1]
+    );
+    assert_eq!(
+        (
+            alice.balance(cluster, 1),
+            cluster.json(&["ls", "addresses"]).as_array().unwrap().len()
+        ),
         (130_000, 1)
     );
-    assert_eq!(cluster.json(&["order", "address", "1", "--key", &shop.key])["address"], ADDRESS);
+    assert_eq!(
+        cluster.json(&["order", "address", "1", "--key", &shop.key])["address"],
+        ADDRESS
+    );
     fails(&noodle, "order address 1", "may not see");
     assert_says(
-        &cluster.fails(&["order", "address", "1", &format!("--key={}", noodle.key)]).stderr,
+        &cluster
+            .fails(&["order", "address", "1", &format!("--key={}", noodle.key)])
+            .stderr,
         "does not open",
     );
-    assert_says(&cluster.fails(&words("order forget 1")).stderr, "not shipped");
+    assert_says(
+        &cluster.fails(&words("order forget 1")).stderr,
+        "not shipped",
+    );
 
     fails(&shop, "order ship 1", "wrong_state");
     for (user, step) in [
@@ -134,7 +217,9 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
     );
     assert_says(&cluster.run(&words("settlement show TEA")), "-8.3700");
     assert_says(&cluster.run(&words("mall product 1")), "4.0 (1)");
-    ["Canary Wharf", COST].into_iter().for_each(|text| assert_nowhere(cluster, text));
+    ["Canary Wharf", COST]
+        .into_iter()
+        .for_each(|text| assert_nowhere(cluster, text));
     forget_as_writer(cluster);
     fails(&shop, "order address 1", "deleted");
     check_pages(cluster, [&shop, &alice, &referrer]);
@@ -148,9 +233,22 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         sends(user, &format!("order {step}"));
     }
     assert_eq!(cluster.json(&words("order ls --disputed"))[0]["id"], 2);
-    sends(&arbiter, "order rule 2 --refund 9 --penalty 1 --reason untracked");
+    sends(
+        &arbiter,
+        "order rule 2 --refund 9 --penalty 1 --reason untracked",
+    );
     let report = cluster.json(&words("mall sales TEA --by product"));
-    assert_eq!([&report["refunds"], &report["rows"][0]["refunds"]], ["210000", "90000"]);
+    assert_eq!(
+        [&report["refunds"], &report["rows"][0]["refunds"]],
+        ["210000", "90000"]
+    );
     assert_eq!(cluster.json(&words("mall shop TEA"))["stake"], "9990000");
-    assert_eq!(cluster.json(&["order", "ls", "--buyer", &alice.address]).as_array().unwrap().len(), 2);
+    assert_eq!(
+        cluster
+            .json(&["order", "ls", "--buyer", &alice.address])
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
 }

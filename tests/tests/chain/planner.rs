@@ -16,19 +16,45 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
     let [alice, new, bob] = ["alice", "new", "bob"].map(|name| User::new(&cluster, name));
     User::operator(&cluster).sends(&cluster, &["chain", "transfer", &alice.address, "100"]);
     let [old_key, new_key] = [&alice, &new].map(|user| KeyFile::load(user.key.as_ref()).unwrap());
-    let config = ClientConfig::load(cluster.config().as_ref()).unwrap().chain.unwrap();
+    let config = ClientConfig::load(cluster.config().as_ref())
+        .unwrap()
+        .chain
+        .unwrap();
     let chain = ChainClient::new(&config, Duration::from_secs(60)).unwrap();
-    let pay = |units| assets::Act::Transfer { asset: AssetId(0), outputs: vec![(bob.id(), units)] }.body();
+    let pay = |units| {
+        assets::Act::Transfer {
+            asset: AssetId(0),
+            outputs: vec![(bob.id(), units)],
+        }
+        .body()
+    };
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let planner = chain.planner(&old_key);
-        let Err(PlanError::Rejected(why)) = planner.plan(pay(101)).await else { panic!("the plan passed") };
+        let Err(PlanError::Rejected(why)) = planner.plan(pay(101)).await else {
+            panic!("the plan passed")
+        };
         assert_eq!(why.result().name, "insufficient_balance");
         // Clients of 0.2.0 parse this text.
-        assert_eq!(why.reason, "insufficient balance: has 100, needs 101 (asset 0)");
-        assert_eq!(why.details.unwrap().arguments["balance"], Part::Amount { asset: AssetId(0), units: 100 });
+        assert_eq!(
+            why.reason,
+            "insufficient balance: has 100, needs 101 (asset 0)"
+        );
+        assert_eq!(
+            why.details.unwrap().arguments["balance"],
+            Part::Amount {
+                asset: AssetId(0),
+                units: 100
+            }
+        );
 
-        let sent = chain.planner(&new_key).send(planner.plan(pay(1)).await.unwrap(), Stage::Final).await;
-        assert!(matches!(sent, Err(PlanError::Draft(InvalidDraft::NotParty))));
+        let sent = chain
+            .planner(&new_key)
+            .send(planner.plan(pay(1)).await.unwrap(), Stage::Final)
+            .await;
+        assert!(matches!(
+            sent,
+            Err(PlanError::Draft(InvalidDraft::NotParty))
+        ));
         let draft = chain.draft_shared(alice.id(), None, pay(1)).await.unwrap();
         for (key, role, flaw) in [
             (&new_key, SigningAs::Party, InvalidDraft::NotParty),
@@ -36,19 +62,36 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
             (&old_key, SigningAs::Auditor, InvalidDraft::NotAuditor),
         ] {
             let checked = chain.planner(key).check_draft(draft.clone(), role).await;
-            assert!(matches!(checked, Err(PlanError::Draft(found)) if found == flaw), "{checked:?}");
+            assert!(
+                matches!(checked, Err(PlanError::Draft(found)) if found == flaw),
+                "{checked:?}"
+            );
         }
         let checked = planner.check_draft(draft, SigningAs::Party).await.unwrap();
         assert_eq!(checked.sign(&new_key).unwrap_err(), InvalidDraft::NotParty);
 
-        let replaced =
-            chain.act(&old_key, SetKeys { keys: vec![new_key.public()], threshold: 1 }.body()).await.unwrap();
+        let replaced = chain
+            .act(
+                &old_key,
+                SetKeys {
+                    keys: vec![new_key.public()],
+                    threshold: 1,
+                }
+                .body(),
+            )
+            .await
+            .unwrap();
         assert_eq!(replaced.receipt.code, 0);
     });
-    let transfer =
-        format!("chain transfer {} --as-account {} --sponsor {}", bob.address, alice.address, new.key);
+    let transfer = format!(
+        "chain transfer {} --as-account {} --sponsor {}",
+        bob.address, alice.address, new.key
+    );
     new.sends(&cluster, &words(&format!("{transfer} 30")));
-    assert_eq!([&alice, &bob].map(|user| user.balance(&cluster, 0)), [70, 30]);
+    assert_eq!(
+        [&alice, &bob].map(|user| user.balance(&cluster, 0)),
+        [70, 30]
+    );
     let error = new.fails(&cluster, &words(&format!("{transfer} 71 -o json")));
     assert_says(&error, r#""name":"insufficient_balance""#);
     assert_says(&error, "lower the amount");
@@ -58,7 +101,10 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
 fn first_mistakes_point_to_the_next_step() {
     let directory = tempfile::tempdir().unwrap();
     let keystore = directory.path().join("wallet.pem");
-    KeyFile::generate().unwrap().seal(&keystore, "secret").unwrap();
+    KeyFile::generate()
+        .unwrap()
+        .seal(&keystore, "secret")
+        .unwrap();
     for (command, hint) in [
         ("status", "wmall devnet up"),
         ("chain status", "wmall user init"),
@@ -71,8 +117,17 @@ fn first_mistakes_point_to_the_next_step() {
         ("chain key show wallet.pem", "wmall chain key import"),
     ] {
         let mut wmall = std::process::Command::new(wmall_tests::binary());
-        let output =
-            wmall.current_dir(&directory).env("WMALL_CONFIG", "client.toml").args(words(command)).output();
-        assert_says(&format!("{command}: {}", String::from_utf8_lossy(&output.unwrap().stderr)), hint);
+        let output = wmall
+            .current_dir(&directory)
+            .env("WMALL_CONFIG", "client.toml")
+            .args(words(command))
+            .output();
+        assert_says(
+            &format!(
+                "{command}: {}",
+                String::from_utf8_lossy(&output.unwrap().stderr)
+            ),
+            hint,
+        );
     }
 }

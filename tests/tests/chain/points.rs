@@ -6,7 +6,14 @@ use super::assets::{User, assert_says, enact};
 use super::*;
 
 pub(super) fn up_with_merchants(options: &[&str]) -> Cluster {
-    Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--merchants"], options].concat())
+    Cluster::up_with(
+        &[
+            &VALIDATORS_ALONE[..],
+            &["--segment-blocks", "0", "--merchants"],
+            options,
+        ]
+        .concat(),
+    )
 }
 
 /// Like [`up_with_merchants`], with a restricted chain and a token for each signer.
@@ -24,82 +31,168 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     let [shop, till, alice] = ["shop", "till", "alice"].map(|name| User::new(cluster, name));
     let gateway = User::of_devnet(cluster, "gateway");
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
-    let fails =
-        |user: &User, command: &str, cause: &str| assert_says(&user.fails(cluster, &words(command)), cause);
+    let fails = |user: &User, command: &str, cause: &str| {
+        assert_says(&user.fails(cluster, &words(command)), cause)
+    };
     let shows = |command: &str| cluster.json(&words(command));
 
     fails(&shop, "points create CAKE", "allowance");
     enact(
         cluster,
-        &words(&format!("member admit {} --name Cakes --role merchant --deposit 200", shop.address)),
+        &words(&format!(
+            "member admit {} --name Cakes --role merchant --deposit 200",
+            shop.address
+        )),
     );
-    assert_says(&cluster.run(&["chain", "council", "show", &cluster.path("decision")]), "200 POINT");
-    sends(&gateway, &format!("reserve attest {} --amount 300 --reference bank-1", shop.address));
+    assert_says(
+        &cluster.run(&["chain", "council", "show", &cluster.path("decision")]),
+        "200 POINT",
+    );
+    sends(
+        &gateway,
+        &format!(
+            "reserve attest {} --amount 300 --reference bank-1",
+            shop.address
+        ),
+    );
     sends(&shop, "points create CAKE --decimals 1");
-    fails(&shop, "settlement deposit --amount 199", "at least 200 POINT");
-    fails(&shop, "settlement deposit --amount 301", "needs 301.0000 POINT, but the balance is 300.0000");
+    fails(
+        &shop,
+        "settlement deposit --amount 199",
+        "at least 200 POINT",
+    );
+    fails(
+        &shop,
+        "settlement deposit --amount 301",
+        "needs 301.0000 POINT, but the balance is 300.0000",
+    );
     sends(&shop, "settlement deposit --amount 250");
     sends(&shop, "exchange rate 0.02");
     fails(&shop, "exchange rate 0.03", "too much");
     sends(&shop, "exchange mode spread");
 
-    sends(&shop, &format!("member staff set {} --right till --daily-limit 1500", till.address));
+    sends(
+        &shop,
+        &format!(
+            "member staff set {} --right till --daily-limit 1500",
+            till.address
+        ),
+    );
     let secret = cluster.path("member.secret");
     cluster.run(&["points", "secret", "--key", &shop.key, "-O", &secret]);
     let award = "points award --merchant CAKE --member 7 --points 1000.5 --reference r1";
     fails(&till, award, "wrong_secret");
     let first = sends(&till, &format!("{award} --member-secret {secret}"));
     assert_eq!(sends(&shop, award)["repeats"], first["id"]);
-    assert_eq!(shows(&format!("chain reference {} r1", shop.address))["id"], first["id"]);
+    assert_eq!(
+        shows(&format!("chain reference {} r1", shop.address))["id"],
+        first["id"]
+    );
     fails(
         &till,
-        &format!("points award --merchant CAKE --to {} --points 500 --reference r2", alice.address),
+        &format!(
+            "points award --merchant CAKE --to {} --points 500 --reference r2",
+            alice.address
+        ),
         "daily_limit",
     );
     assert_eq!(shows("member staff ls CAKE")[0]["used"], "10005");
-    sends(&shop, "points reverse --sale r1 --points 0.5 --reference r3");
-    sends(&shop, &format!("points link offer --member 7 {}", alice.address));
+    sends(
+        &shop,
+        "points reverse --sale r1 --points 0.5 --reference r3",
+    );
+    sends(
+        &shop,
+        &format!("points link offer --member 7 {}", alice.address),
+    );
     sends(&alice, "points link accept CAKE");
     sends(&alice, "points link return CAKE --points 100");
     sends(&shop, "points redeem --member 7 --points 60 --reference r4");
     let card = shows(&format!("points balance --key {} --member 7", shop.key));
-    assert_eq!((&card["balance"], &card["debt"]), (&json!("40.0"), &json!("0.0")));
+    assert_eq!(
+        (&card["balance"], &card["debt"]),
+        (&json!("40.0"), &json!("0.0"))
+    );
 
     // 100 CAKE are worth 2 POINT, less a spread of 0.5%.
-    assert_eq!(shows("exchange quote CAKE TEA --points 100"), json!({ "give": "100.0", "get": "199" }));
-    fails(&alice, "exchange convert CAKE TEA --points 100 --limit 200", "slippage");
-    for _ in 0..2 {
-        sends(&alice, "exchange convert CAKE TEA --points 100 --reference swap");
-    }
-    sends(&alice, "points redeem --merchant TEA --points 99 --reference lunch");
     assert_eq!(
-        shows(&format!("points balance --merchant TEA --account {}", alice.address))["balance"],
+        shows("exchange quote CAKE TEA --points 100"),
+        json!({ "give": "100.0", "get": "199" })
+    );
+    fails(
+        &alice,
+        "exchange convert CAKE TEA --points 100 --limit 200",
+        "slippage",
+    );
+    for _ in 0..2 {
+        sends(
+            &alice,
+            "exchange convert CAKE TEA --points 100 --reference swap",
+        );
+    }
+    sends(
+        &alice,
+        "points redeem --merchant TEA --points 99 --reference lunch",
+    );
+    assert_eq!(
+        shows(&format!(
+            "points balance --merchant TEA --account {}",
+            alice.address
+        ))["balance"],
         "100"
     );
 
-    enact(cluster, &words("reserve list CAKE --ceiling 50 --haircut 25"));
+    enact(
+        cluster,
+        &words("reserve list CAKE --ceiling 50 --haircut 25"),
+    );
     sends(&alice, "reserve mint CAKE --points 800");
     sends(&alice, "reserve redeem CAKE --points 50");
-    let open = sends(&alice, &format!("reserve withdraw {} --amount 10 --reference out", gateway.address));
-    assert_eq!(shows(&format!("reserve withdrawals {}", gateway.address))[0]["fee"], "100");
+    let open = sends(
+        &alice,
+        &format!(
+            "reserve withdraw {} --amount 10 --reference out",
+            gateway.address
+        ),
+    );
+    assert_eq!(
+        shows(&format!("reserve withdrawals {}", gateway.address))[0]["fee"],
+        "100"
+    );
     let own = format!(
         "-c {} -o json reserve withdrawals {} --holder {}",
         cluster.signer_config(&["--key", &alice.key]),
         gateway.address,
         alice.address
     );
-    assert_says(&String::from_utf8_lossy(&wmall_tests::wmall(&words(&own)).stdout), "\"out\"");
-    sends(&gateway, &format!("reserve pay {}", open["hold"].as_str().unwrap()));
+    assert_says(
+        &String::from_utf8_lossy(&wmall_tests::wmall(&words(&own)).stdout),
+        "\"out\"",
+    );
+    sends(
+        &gateway,
+        &format!("reserve pay {}", open["hold"].as_str().unwrap()),
+    );
     let backing = shows("reserve show");
-    assert_eq!((&backing["money"], &backing["minted"]), (&json!("202900000"), &json!("110000")));
+    assert_eq!(
+        (&backing["money"], &backing["minted"]),
+        (&json!("202900000"), &json!("110000"))
+    );
     assert_eq!(alice.balance(cluster, 1), 9900);
 
     sends(&shop, "settlement withdraw --amount 48");
     fails(&shop, "settlement withdraw --amount 0.0001", "excess");
     enact(cluster, &words("member suspend CAKE"));
-    fails(&shop, "points award --member 7 --points 1 --reference r5", "suspended");
+    fails(
+        &shop,
+        "points award --member 7 --points 1 --reference r5",
+        "suspended",
+    );
     fails(&alice, "exchange sell CAKE --points 50", "suspended");
-    assert_says(shows("points ls")[1]["blocked"].as_str().unwrap(), "suspended");
+    assert_says(
+        shows("points ls")[1]["blocked"].as_str().unwrap(),
+        "suspended",
+    );
     assert_eq!(shows("member ls")[3]["status"], "suspended");
 }
 
@@ -112,30 +205,75 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     let all = || cluster.json(&words("settlement ls TEA"));
     let period = all().as_array().unwrap().iter().find(has_purchase).unwrap()["period"].to_string();
     let show = format!("settlement show TEA --period {period}");
-    cluster.wait_answer(&words(&show), "the statement is closed", LONG, |shown| shown["state"] == "closed");
-    shop.sends(cluster, &["settlement", "dispute", "--period", &period, "--reason", "=1+1"]);
-    assert_eq!(cluster.json(&words("settlement disputes"))[0]["dispute"], "=1+1");
+    cluster.wait_answer(&words(&show), "the statement is closed", LONG, |shown| {
+        shown["state"] == "closed"
+    });
+    shop.sends(
+        cluster,
+        &[
+            "settlement",
+            "dispute",
+            "--period",
+            &period,
+            "--reason",
+            "=1+1",
+        ],
+    );
+    assert_eq!(
+        cluster.json(&words("settlement disputes"))[0]["dispute"],
+        "=1+1"
+    );
     arbiter.sends(
         cluster,
-        &words(&format!("settlement rule TEA --period {period} --refund 0.01 --reason agreed")),
+        &words(&format!(
+            "settlement rule TEA --period {period} --refund 0.01 --reason agreed"
+        )),
     );
     let shown = cluster.json(&words(&show));
-    assert_eq!((&shown["state"], &shown["paid"]), (&json!("paid"), &json!("9.9700")));
+    assert_eq!(
+        (&shown["state"], &shown["paid"]),
+        (&json!("paid"), &json!("9.9700"))
+    );
 
     let files = ["statement.csv", "statement.json"].map(|name| cluster.path(name));
     for file in &files {
-        cluster.run(&["settlement", "export", "TEA", "--points", "--period", &period, "-O", file]);
+        cluster.run(&[
+            "settlement",
+            "export",
+            "TEA",
+            "--points",
+            "--period",
+            &period,
+            "-O",
+            file,
+        ]);
     }
-    VALIDATORS.iter().for_each(|name| cluster.devnet("kill", name, &[]));
-    assert_says(&std::fs::read_to_string(&files[0]).unwrap(), ",dispute,,,'=1+1");
+    VALIDATORS
+        .iter()
+        .for_each(|name| cluster.devnet("kill", name, &[]));
+    assert_says(
+        &std::fs::read_to_string(&files[0]).unwrap(),
+        ",dispute,,,'=1+1",
+    );
     for file in &files {
         assert_eq!(cluster.json(&["settlement", "verify", file]), shown);
-        std::fs::write(file, std::fs::read_to_string(file).unwrap().replace("9.9700", "9.9800")).unwrap();
-        cluster.fails(&["settlement", "verify", file]).expect(1, "corrupt");
+        std::fs::write(
+            file,
+            std::fs::read_to_string(file)
+                .unwrap()
+                .replace("9.9700", "9.9800"),
+        )
+        .unwrap();
+        cluster
+            .fails(&["settlement", "verify", file])
+            .expect(1, "corrupt");
     }
     let proof = format!("{}.proof", files[0]);
     let mut bytes = std::fs::read(&proof).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     std::fs::write(&proof, bytes).unwrap();
-    assert_says(&cluster.fails(&["settlement", "verify", &files[0]]).stderr, "not valid");
+    assert_says(
+        &cluster.fails(&["settlement", "verify", &files[0]]).stderr,
+        "not valid",
+    );
 }

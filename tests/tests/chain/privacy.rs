@@ -14,25 +14,38 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
         ["shop", "bank"].map(|name| User::sponsored(&cluster, name)),
         cluster.write("invoice", CANARY.as_bytes()),
     );
-    let run =
-        |user: &User, command: &str| cluster.run(&words(&format!("private {command} --key {}", user.key)));
-    let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
+    let run = |user: &User, command: &str| {
+        cluster.run(&words(&format!("private {command} --key {}", user.key)))
+    };
+    let fails =
+        |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
     cluster.run(&words("bucket create invoices --undelete 0s"));
     run(&shop, "create invoices --bucket invoices");
-    assert_says(&fails(&bank, &format!("put invoices {file}")), "only a member");
-    let id = run(&shop, &format!("put invoices {file}")).trim().to_string();
-    let (get, grant) = (format!("get invoices {id} -O -"), format!("grant invoices {}", bank.address));
+    assert_says(
+        &fails(&bank, &format!("put invoices {file}")),
+        "only a member",
+    );
+    let id = run(&shop, &format!("put invoices {file}"))
+        .trim()
+        .to_string();
+    let (get, grant) = (
+        format!("get invoices {id} -O -"),
+        format!("grant invoices {}", bank.address),
+    );
     assert_says(&fails(&bank, &get), "not encrypted to this account");
     assert_says(&fails(&shop, &grant), "private register");
     bank.sends(&cluster, &words("private register"));
-    let stored = || cluster.json(&["ls", &format!("invoices/private/invoices/{id}")])[0]["file"].clone();
+    let stored =
+        || cluster.json(&["ls", &format!("invoices/private/invoices/{id}")])[0]["file"].clone();
     let first = stored();
     run(&shop, &grant);
     assert_eq!(run(&bank, &get), CANARY);
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
 
-    let (disclosure, genesis) =
-        (cluster.path("disclosure"), cluster.folder().join("genesis").display().to_string());
+    let (disclosure, genesis) = (
+        cluster.path("disclosure"),
+        cluster.folder().join("genesis").display().to_string(),
+    );
     run(&bank, &format!("disclose invoices {id} -O {disclosure}"));
     run(&shop, &format!("{grant} --revoke"));
     assert_says(&fails(&bank, &get), "not encrypted to this account");
@@ -41,13 +54,21 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     assert_eq!(run(&bank, &get), CANARY);
     run(&shop, &format!("{grant} --revoke"));
     assert_says(&fails(&bank, &get), "not encrypted to this account");
-    cluster.wait_answer(&words("ls invoices --removed"), "expiry", LONG, |removed| removed[0].is_null());
-    assert_says(&fails(&bank, &format!("purge invoices {id}")), "its author or the owner");
+    cluster.wait_answer(&words("ls invoices --removed"), "expiry", LONG, |removed| {
+        removed[0].is_null()
+    });
+    assert_says(
+        &fails(&bank, &format!("purge invoices {id}")),
+        "its author or the owner",
+    );
     run(&shop, &format!("purge invoices {id}"));
     assert_says(&fails(&shop, &get), "has been purged");
-    cluster.wait_answer(&words("bucket show invoices"), "an empty bucket", LONG, |all| {
-        all[0]["objects"] == 0 && all[0]["trash"] == 0
-    });
+    cluster.wait_answer(
+        &words("bucket show invoices"),
+        "an empty bucket",
+        LONG,
+        |all| all[0]["objects"] == 0 && all[0]["trash"] == 0,
+    );
     assert_eq!(cluster.json(&words("private ls invoices"))[0]["id"], id);
 
     let verify = |file: &str| {
@@ -66,14 +87,21 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
 
 #[test]
 fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
-    let cluster =
-        Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--production"]].concat());
+    let cluster = Cluster::up_with(
+        &[
+            &VALIDATORS_ALONE[..],
+            &["--segment-blocks", "0", "--production"],
+        ]
+        .concat(),
+    );
     let (shop, [issuer, alice, bob, session, second]) = (
         User::operator(&cluster),
         ["issuer", "alice", "bob", "session", "second"].map(|name| User::sponsored(&cluster, name)),
     );
-    let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
-    let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
+    let sends =
+        |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
+    let fails =
+        |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
     super::assets::decide(&cluster, &["permit", &issuer.address]);
     sends(&issuer, "issuer level region");
     let (from, menu) = (&issuer.address, format!("{} menu", shop.address));
@@ -83,7 +111,10 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         for week in ["", " --next-week"] {
             sends(
                 &issuer,
-                &format!("certify {} --set level={level} --set region=canary{week}", holder.address),
+                &format!(
+                    "certify {} --set level={level} --set region=canary{week}",
+                    holder.address
+                ),
             );
         }
         cluster.run(&words(&format!(
@@ -108,7 +139,9 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         session.key, shop.address
     )));
     assert!(
-        [&alice.id().to_string(), &alice.address, "canary"].iter().all(|known| !shown.contains(known)),
+        [&alice.id().to_string(), &alice.address, "canary"]
+            .iter()
+            .all(|known| !shown.contains(known)),
         "{shown}"
     );
     cluster.run(&["chain", "draft", "sign", &draft, "--key", &shop.key]);
@@ -116,21 +149,39 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
     sends(&session, &format!("pay {menu} --amount 2.00"));
     sends(&session, &format!("vote {menu} rice"));
     sends(&second, &gold);
-    assert_says(&fails(&second, &format!("vote {menu} tea")), "already voted");
-    assert_eq!([&session, &second].map(|user| user.balance(&cluster, 0)), [300, 0]);
+    assert_says(
+        &fails(&second, &format!("vote {menu} tea")),
+        "already voted",
+    );
+    assert_eq!(
+        [&session, &second].map(|user| user.balance(&cluster, 0)),
+        [300, 0]
+    );
     let poll = cluster.json(&words(&format!("credential show {menu}")));
-    assert_eq!((&poll["enrolled"], &poll["votes"]), (&1.into(), &[0, 1].into()));
+    assert_eq!(
+        (&poll["enrolled"], &poll["votes"]),
+        (&1.into(), &[0, 1].into())
+    );
 }
 
 #[test]
 fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     const CANARY: u64 = 123_456_789;
-    let cluster =
-        Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--production"]].concat());
-    let (alice, [bob, auditor]) =
-        (User::operator(&cluster), ["bob", "auditor"].map(|name| User::sponsored(&cluster, name)));
-    let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("hidden {command}")));
-    let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("hidden {command}")));
+    let cluster = Cluster::up_with(
+        &[
+            &VALIDATORS_ALONE[..],
+            &["--segment-blocks", "0", "--production"],
+        ]
+        .concat(),
+    );
+    let (alice, [bob, auditor]) = (
+        User::operator(&cluster),
+        ["bob", "auditor"].map(|name| User::sponsored(&cluster, name)),
+    );
+    let sends =
+        |user: &User, command: &str| user.sends(&cluster, &words(&format!("hidden {command}")));
+    let fails =
+        |user: &User, command: &str| user.fails(&cluster, &words(&format!("hidden {command}")));
     let hidden = |user: &User| {
         cluster.json(&["hidden", "balance", "--key", &user.key])["units"]
             .as_str()
@@ -143,19 +194,33 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     sends(&alice, "shield 900000000");
     let transfer = format!("transfer {} {CANARY} --reference invoice-7", bob.address);
     assert_says(&fails(&alice, &transfer), "private register");
-    [&bob, &auditor].iter().for_each(|user| drop(user.sends(&cluster, &words("private register"))));
+    [&bob, &auditor]
+        .iter()
+        .for_each(|user| drop(user.sends(&cluster, &words("private register"))));
     let [first, retry] = [(); 2].map(|()| sends(&alice, &transfer));
     assert_eq!(
         (&first["id"], [hidden(&alice), hidden(&bob)]),
         (&retry["id"], [900_000_000 - CANARY, CANARY])
     );
-    assert_says(&fails(&alice, &transfer.replace(&CANARY.to_string(), "5")), "different payment");
-    assert_says(&fails(&alice, "unshield 5 --reference invoice-7"), "different payment");
+    assert_says(
+        &fails(&alice, &transfer.replace(&CANARY.to_string(), "5")),
+        "different payment",
+    );
+    assert_says(
+        &fails(&alice, "unshield 5 --reference invoice-7"),
+        "different payment",
+    );
 
     let pattern = |units: u64| {
-        format!("{units}|{}", String::from_iter(units.to_le_bytes().map(|byte| format!("\\x{byte:02x}"))))
+        format!(
+            "{units}|{}",
+            String::from_iter(units.to_le_bytes().map(|byte| format!("\\x{byte:02x}")))
+        )
     };
-    assert!(!files_with(&cluster, &pattern(900_000_000)).is_empty(), "the search finds a public amount");
+    assert!(
+        !files_with(&cluster, &pattern(900_000_000)).is_empty(),
+        "the search finds a public amount"
+    );
     assert_eq!(files_with(&cluster, &pattern(CANARY)), [""; 0]);
     assert!(
         !cluster
@@ -172,12 +237,21 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     sends(&alice, &enable);
     let draft = cluster.path("payment.draft");
     assert_says(&fails(&bob, "shield 5000"), "auditor must sign");
-    cluster.run(&words(&format!("hidden shield 5000 --draft {draft} --key {}", bob.key)));
-    assert_says(&fails(&alice, &format!("audit {draft} --sign")), "this key as its auditor");
+    cluster.run(&words(&format!(
+        "hidden shield 5000 --draft {draft} --key {}",
+        bob.key
+    )));
+    assert_says(
+        &fails(&alice, &format!("audit {draft} --sign")),
+        "this key as its auditor",
+    );
     assert_eq!(
         cluster.json(&["hidden", "audit", &draft, "--sign", "--key", &auditor.key])["notes"][0]["units"],
         "5000"
     );
     wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
-    assert_eq!((hidden(&bob), bob.balance(&cluster, 0)), (5000, CANARY - 5000));
+    assert_eq!(
+        (hidden(&bob), bob.balance(&cluster, 0)),
+        (5000, CANARY - 5000)
+    );
 }

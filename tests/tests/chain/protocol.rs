@@ -10,7 +10,15 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     let (operator, payee) = (User::operator(cluster), User::new(cluster, "payee"));
     let load = Load::begin(cluster, 2);
     let before = operator.sends(cluster, &["chain", "transfer", &payee.address, "100"]);
-    let hold = ["chain", "hold", "place", &operator.address, "30", "--ttl", "1s"];
+    let hold = [
+        "chain",
+        "hold",
+        "place",
+        &operator.address,
+        "30",
+        "--ttl",
+        "1s",
+    ];
     let rejected = payee.fails(cluster, &[&hold[..], &["--skip-simulation"]].concat());
     assert!(rejected.contains("council upgrade"), "{rejected}");
 
@@ -18,30 +26,50 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     for validator in VALIDATORS {
         cluster.devnet("stop", validator, &[]);
         cluster
-            .fails(&["chain", "council", "upgrade", "--out", &cluster.path("decision")])
+            .fails(&[
+                "chain",
+                "council",
+                "upgrade",
+                "--out",
+                &cluster.path("decision"),
+            ])
             .expect(5, "unsafe");
         cluster.devnet("start", validator, &[]);
         wait_for(cluster, "it is back", is_active);
     }
     decide(cluster, &["upgrade"]);
-    wait_for(cluster, "protocol 2 is in force", |validator| validator["protocol"]["current"] == 2);
-    payee.sends(cluster, &hold);
-    wait_until("the hold expires", LONG, || payee.balance(cluster, 0) == 100);
-    let last = operator.sends(cluster, &["chain", "transfer", &payee.address, "1"])["height"].as_u64();
-    cluster.wait_answer(&["chain", "status"], "both protocols are archived", LONG, |status| {
-        status["persisted_height"].as_u64() >= last
+    wait_for(cluster, "protocol 2 is in force", |validator| {
+        validator["protocol"]["current"] == 2
     });
+    payee.sends(cluster, &hold);
+    wait_until("the hold expires", LONG, || {
+        payee.balance(cluster, 0) == 100
+    });
+    let last =
+        operator.sends(cluster, &["chain", "transfer", &payee.address, "1"])["height"].as_u64();
+    cluster.wait_answer(
+        &["chain", "status"],
+        "both protocols are archived",
+        LONG,
+        |status| status["persisted_height"].as_u64() >= last,
+    );
 
     // No snapshot exists, so the wiped validator executes every block. It then serves the queries below.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     cluster.devnet("start", VALIDATORS[0], &["--wipe"]);
-    wait_for(cluster, "it has rejoined", |validator| is_active(validator) && validator["epoch"] == 2);
+    wait_for(cluster, "it has rejoined", |validator| {
+        is_active(validator) && validator["epoch"] == 2
+    });
     let (_, acknowledged) = load.end();
     assert_one_chain(cluster, &acknowledged);
     let log = std::fs::read_to_string(cluster.folder().join("logs/validator-1.log")).unwrap();
     assert!(log.contains("replayed blocks from the archive"), "{log}");
     let statement = cluster.json(&["chain", "statement", &payee.address]);
-    let balances = statement["changes"].as_array().unwrap().iter().map(|change| &change["balance"]);
+    let balances = statement["changes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|change| &change["balance"]);
     assert_eq!(Vec::from_iter(balances), [100, 70, 100, 101]);
     let (height, export) = (before["height"].to_string(), cluster.path("export"));
     cluster.run(&["chain", "export", "--height", &height, "-O", &export]);

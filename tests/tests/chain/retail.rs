@@ -6,7 +6,8 @@ use std::process::Command;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 use wmall_chain_runtime::mall::{
-    Act, Choices, Coupon, DeliveryMethod, Discount, Event, MAX_METHODS, Policy, Purchase, Step, Units,
+    Act, Choices, Coupon, DeliveryMethod, Discount, Event, MAX_METHODS, Policy, Purchase, Step,
+    Units,
 };
 use wmall_chain_runtime::settlement::Statement;
 use wmall_chain_runtime::{assets, explain};
@@ -41,8 +42,12 @@ impl Sale {
     }
 
     fn left(&self, sku: &str) -> u32 {
-        let sum =
-            |all: &[Units]| all.iter().filter(|line| line.sku == sku).map(|line| line.quantity).sum::<u32>();
+        let sum = |all: &[Units]| {
+            all.iter()
+                .filter(|line| line.sku == sku)
+                .map(|line| line.quantity)
+                .sum::<u32>()
+        };
         sum(&self.lines) - sum(&self.returns)
     }
 
@@ -56,23 +61,38 @@ type Phase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
 
 pub(super) fn output_of(command: &mut Command) -> String {
     let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// A product is sold at several prices, each of which becomes a variant with the SKU `CODE@PRICE`.
 fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
     let (mut sales, mut of_buyer) = (Vec::<Sale>::new(), BTreeMap::<String, Vec<usize>>::new());
-    for row in output_of(Command::new("gzip").arg("-dc").arg(lines)).lines().skip(1) {
-        let [invoice, time, customer, code, quantity, price] = Vec::from_iter(row.split(','))[..] else {
+    for row in output_of(Command::new("gzip").arg("-dc").arg(lines))
+        .lines()
+        .skip(1)
+    {
+        let [invoice, time, customer, code, quantity, price] = Vec::from_iter(row.split(','))[..]
+        else {
             panic!("{row}")
         };
         let (quantity, price): (i64, i64) = (quantity.parse().unwrap(), price.parse().unwrap());
         if time >= until || SKIPPED.contains(&code) || price <= 0 {
             continue;
         }
-        let units = Units { sku: format!("{code}@{price}"), quantity: quantity.unsigned_abs() as u32 };
-        let buyer = if customer.is_empty() { format!("guest {invoice}.") } else { customer.into() };
+        let units = Units {
+            sku: format!("{code}@{price}"),
+            quantity: quantity.unsigned_abs() as u32,
+        };
+        let buyer = if customer.is_empty() {
+            format!("guest {invoice}.")
+        } else {
+            customer.into()
+        };
         let own = of_buyer.entry(buyer.clone()).or_default();
         let value = 10 * (quantity * price).unsigned_abs();
         let is_postage = POSTAGE.contains(&code);
@@ -90,11 +110,19 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
             }
             continue;
         }
-        let at = own.iter().copied().find(|at| sales[*at].invoice == invoice).unwrap_or_else(|| {
-            own.push(sales.len());
-            sales.push(Sale { invoice: invoice.into(), buyer, ..Sale::default() });
-            sales.len() - 1
-        });
+        let at = own
+            .iter()
+            .copied()
+            .find(|at| sales[*at].invoice == invoice)
+            .unwrap_or_else(|| {
+                own.push(sales.len());
+                sales.push(Sale {
+                    invoice: invoice.into(),
+                    buyer,
+                    ..Sale::default()
+                });
+                sales.len() - 1
+            });
         if is_postage {
             sales[at].postage += value;
         } else {
@@ -105,7 +133,10 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
     sales.retain(|sale| sale.total() > 0);
     for sale in sales.iter_mut().filter(|sale| sale.lines.is_empty()) {
         sale.goods = std::mem::take(&mut sale.postage);
-        sale.lines.push(Units { sku: SERVICE.into(), quantity: (sale.goods / 10) as u32 });
+        sale.lines.push(Units {
+            sku: SERVICE.into(),
+            quantity: (sale.goods / 10) as u32,
+        });
     }
     sales.sort_by_key(|sale| sale.postage);
     sales
@@ -113,7 +144,10 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
 
 /// Returns a catalogue that has exactly the ordered units in stock.
 fn catalogue(sales: &[Sale], products: &Path) -> String {
-    let (products, mut stock) = (std::fs::read_to_string(products).unwrap(), BTreeMap::<&str, u32>::new());
+    let (products, mut stock) = (
+        std::fs::read_to_string(products).unwrap(),
+        BTreeMap::<&str, u32>::new(),
+    );
     let names = BTreeMap::from_iter(products.lines().filter_map(|row| row.split_once(',')));
     sales
         .iter()
@@ -122,9 +156,15 @@ fn catalogue(sales: &[Sale], products: &Path) -> String {
     let rows = stock.into_iter().map(|(sku, units)| {
         let (code, price) = sku.split_once('@').unwrap();
         let price = wmall_chain_api::show_amount(price.parse().unwrap(), 3);
-        format!("{sku},{code},{},Range {code:.2},{price},{units}\n", names.get(code).unwrap_or(&code))
+        format!(
+            "{sku},{code},{},Range {code:.2},{price},{units}\n",
+            names.get(code).unwrap_or(&code)
+        )
     });
-    ["sku,product,name,category,price,stock\n".to_string()].into_iter().chain(rows).collect()
+    ["sku,product,name,category,price,stock\n".to_string()]
+        .into_iter()
+        .chain(rows)
+        .collect()
 }
 
 /// Sends transactions concurrently, and keeps each account's nonce.
@@ -148,10 +188,13 @@ impl Sender {
                 body,
             );
             // The command line never picks the last lane, so its nonces start at 0.
-            key.sign(Unsigned { lane: 15, ..unsigned })
+            key.sign(Unsigned {
+                lane: 15,
+                ..unsigned
+            })
         });
-        let sent =
-            stream::iter(signed).map(async |transaction| chain.send(&transaction).await.unwrap().receipt);
+        let sent = stream::iter(signed)
+            .map(async |transaction| chain.send(&transaction).await.unwrap().receipt);
         sent.buffered(CONCURRENT)
             .inspect(|receipt| assert_eq!(receipt.code, 0, "{}", explain(receipt.code)))
             .collect()
@@ -160,11 +203,20 @@ impl Sender {
 }
 
 async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]) {
-    let mut sender = Sender { chain: client(cluster), nonces: BTreeMap::new() };
+    let mut sender = Sender {
+        chain: client(cluster),
+        nonces: BTreeMap::new(),
+    };
     let asset = sender.chain.asset_by_symbol("POINT").await.unwrap().id;
     let funds = sales.chunks(256).map(|some| {
-        let outputs = some.iter().map(|sale| (sale.key().account(), sale.total())).collect();
-        (gateway.clone(), assets::Act::Transfer { asset, outputs }.body())
+        let outputs = some
+            .iter()
+            .map(|sale| (sale.key().account(), sale.total()))
+            .collect();
+        (
+            gateway.clone(),
+            assets::Act::Transfer { asset, outputs }.body(),
+        )
     });
     sender.send(funds).await;
     let merchant = shop.account();
@@ -180,8 +232,18 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         };
         Act::SetCoupon { merchant, coupon }
     });
-    let service = Act::SetServices { merchant, skus: vec![SERVICE.into()], is_service: true };
-    sender.send(coupons.chain([service]).map(|act| (shop.clone(), act.body()))).await;
+    let service = Act::SetServices {
+        merchant,
+        skus: vec![SERVICE.into()],
+        is_service: true,
+    };
+    sender
+        .send(
+            coupons
+                .chain([service])
+                .map(|act| (shop.clone(), act.body())),
+        )
+        .await;
     let place = |sale: &Sale| {
         let purchase = Purchase {
             merchant: shop.account(),
@@ -193,40 +255,81 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
             referrer: sale.buyer.ends_with('0').then(|| gateway.account()),
             reference: sale.invoice.clone(),
         };
-        let coupon = if sale.discount > 0 { sale.invoice.clone() } else { String::new() };
-        let choices = Choices { method: sale.postage.to_string(), coupon };
-        (sale.key(), Act::Checkout { purchase: purchase.into(), choices }.body())
+        let coupon = if sale.discount > 0 {
+            sale.invoice.clone()
+        } else {
+            String::new()
+        };
+        let choices = Choices {
+            method: sale.postage.to_string(),
+            coupon,
+        };
+        (
+            sale.key(),
+            Act::Checkout {
+                purchase: purchase.into(),
+                choices,
+            }
+            .body(),
+        )
     };
     // Each amount of postage is a delivery method, and a shop has only a few at a time.
     let mut numbers = Vec::new();
-    for groups in
-        Vec::from_iter(sales.chunk_by(|one, other| one.postage == other.postage)).chunks(MAX_METHODS)
+    for groups in Vec::from_iter(sales.chunk_by(|one, other| one.postage == other.postage))
+        .chunks(MAX_METHODS)
     {
-        let methods = groups.iter().map(|group| group[0].postage).map(|fee| DeliveryMethod {
-            name: fee.to_string(),
-            fee,
-            ..Default::default()
-        });
-        let policy = Policy { methods: methods.collect(), ..Policy::default() };
-        sender.send([(shop.clone(), Act::SetPolicy { merchant, policy }.body())].into_iter()).await;
-        let receipts = sender.send(groups.iter().copied().flatten().map(place)).await;
-        numbers.extend(receipts.iter().map(|receipt| Event::order_in(receipt).unwrap().0));
+        let methods = groups
+            .iter()
+            .map(|group| group[0].postage)
+            .map(|fee| DeliveryMethod {
+                name: fee.to_string(),
+                fee,
+                ..Default::default()
+            });
+        let policy = Policy {
+            methods: methods.collect(),
+            ..Policy::default()
+        };
+        sender
+            .send([(shop.clone(), Act::SetPolicy { merchant, policy }.body())].into_iter())
+            .await;
+        let receipts = sender
+            .send(groups.iter().copied().flatten().map(place))
+            .await;
+        numbers.extend(
+            receipts
+                .iter()
+                .map(|receipt| Event::order_in(receipt).unwrap().0),
+        );
     }
     let is_returned = |sale: &Sale| !sale.returns.is_empty();
     let is_kept = |sale: &Sale| sale.lines.iter().any(|line| sale.left(&line.sku) > 0);
     let phases: [Phase<'_>; 6] = [
         (true, &|_| Some(Step::Accept)),
-        (true, &|_| Some(Step::Ship { tracking: String::new() })),
+        (true, &|_| {
+            Some(Step::Ship {
+                tracking: String::new(),
+            })
+        }),
         (false, &|sale| is_returned(sale).then_some(Step::Receive)),
         (false, &|sale| {
-            is_returned(sale).then(|| Step::Return { lines: sale.returns.clone(), reason: String::new() })
+            is_returned(sale).then(|| Step::Return {
+                lines: sale.returns.clone(),
+                reason: String::new(),
+            })
         }),
-        (true, &|sale| is_returned(sale).then_some(Step::Refund { restock: true })),
+        (true, &|sale| {
+            is_returned(sale).then_some(Step::Refund { restock: true })
+        }),
         (false, &|sale| is_kept(sale).then_some(Step::Close)),
     ];
     for (is_of_shop, step) in phases {
         let steps = sales.iter().zip(&numbers).filter_map(|(sale, order)| {
-            let body = Act::Update { order: *order, step: step(sale)? }.body();
+            let body = Act::Update {
+                order: *order,
+                step: step(sale)?,
+            }
+            .body();
             Some((if is_of_shop { shop.clone() } else { sale.key() }, body))
         });
         sender.send(steps).await;
@@ -236,15 +339,25 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
 /// Returns the sum of each kind of line over the shop's statements, once the open one has closed.
 async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
     let (chain, mut sums) = (client(cluster), BTreeMap::new());
-    let period = || cluster.json(&["settlement", "show", "TEA"])["period"].as_u64().unwrap() as u32;
+    let period = || {
+        cluster.json(&["settlement", "show", "TEA"])["period"]
+            .as_u64()
+            .unwrap() as u32
+    };
     let last = period() + 1;
     wait_until("the last statement has closed", LONG, || period() > last);
     let member = chain.member(&merchant).await.unwrap();
     for number in 1..=last {
-        let (Statement { period, .. }, _) =
-            chain.statement_proof(&member, number).await.unwrap().verify(chain.genesis()).unwrap();
+        let (Statement { period, .. }, _) = chain
+            .statement_proof(&member, number)
+            .await
+            .unwrap()
+            .verify(chain.genesis())
+            .unwrap();
         period.lines.iter().for_each(|line| {
-            *sums.entry(json!(line.kind).as_str().unwrap().into()).or_default() += line.units
+            *sums
+                .entry(json!(line.kind).as_str().unwrap().into())
+                .or_default() += line.units
         });
     }
     sums.remove("deposit");
@@ -254,13 +367,18 @@ async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64>
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real: needs the Online Retail data"]
 async fn a_real_shop_is_replayed_and_its_statements_match() {
-    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else { return };
-    let (lines, until) =
-        (invoices.with_file_name("lines.csv.gz"), std::env::var("WMALL_UNTIL").unwrap_or("2011".into()));
+    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
+        return;
+    };
+    let (lines, until) = (
+        invoices.with_file_name("lines.csv.gz"),
+        std::env::var("WMALL_UNTIL").unwrap_or("2011".into()),
+    );
     let script = wmall_tests::repository().join("tests/retail/totals.py");
-    let expected: Value =
-        serde_json::from_str(&output_of(Command::new("python3").arg(script).arg(&lines).arg(&until)))
-            .unwrap();
+    let expected: Value = serde_json::from_str(&output_of(
+        Command::new("python3").arg(script).arg(&lines).arg(&until),
+    ))
+    .unwrap();
     let sales = read_sales(&lines, &until);
     println!("{expected}");
 
@@ -268,37 +386,76 @@ async fn a_real_shop_is_replayed_and_its_statements_match() {
     let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
     decide(
         cluster,
-        &words("parameters --set reserve.max_deposit=200000000000 --set reserve.daily_limit=300000000000"),
+        &words(
+            "parameters --set reserve.max_deposit=200000000000 --set reserve.daily_limit=300000000000",
+        ),
     );
     decide(cluster, &["seats"]);
-    wait_for(cluster, "the parameters are in force", |status| status["epoch"] == 1);
+    wait_for(cluster, "the parameters are in force", |status| {
+        status["epoch"] == 1
+    });
     gateway.sends(
         cluster,
-        &words(&format!("reserve attest {} --amount 20000000 --reference all", gateway.address)),
+        &words(&format!(
+            "reserve attest {} --amount 20000000 --reference all",
+            gateway.address
+        )),
     );
     shop.sends(cluster, &words("mall open --referral 5 --earn 1"));
-    let file = cluster
-        .write("catalogue.csv", catalogue(&sales, &invoices.with_file_name("products.csv")).as_bytes());
-    println!("{}", cluster.json(&["mall", "import", &file, "--key", &shop.key]));
+    let file = cluster.write(
+        "catalogue.csv",
+        catalogue(&sales, &invoices.with_file_name("products.csv")).as_bytes(),
+    );
+    println!(
+        "{}",
+        cluster.json(&["mall", "import", &file, "--key", &shop.key])
+    );
 
-    replay(cluster, &sales, [&shop, &gateway].map(|user| KeyFile::load(user.key.as_ref()).unwrap())).await;
+    replay(
+        cluster,
+        &sales,
+        [&shop, &gateway].map(|user| KeyFile::load(user.key.as_ref()).unwrap()),
+    )
+    .await;
     assert_eq!(json!(stated(cluster, shop.id()).await), expected["lines"]);
     let report = cluster.json(&words("mall sales TEA --by day"));
     assert_eq!(
         (&report["orders"], report["refunds"].as_str().unwrap()),
-        (&expected["orders"], expected["lines"]["returns"].to_string().as_str())
+        (
+            &expected["orders"],
+            expected["lines"]["returns"].to_string().as_str()
+        )
     );
     let chain = client(cluster);
-    assert_eq!(json!(chain.asset_by_symbol("TEA").await.unwrap().asset.supply), expected["points"]);
-    let variants = chain.catalogue(shop.id()).await.unwrap().into_iter().flat_map(|offer| offer.variants);
-    let in_stock: u64 = variants.map(|variant| variant.available * variant.price).sum();
-    assert_eq!(json!(in_stock), expected["restocked"], "only returned goods are left");
+    assert_eq!(
+        json!(chain.asset_by_symbol("TEA").await.unwrap().asset.supply),
+        expected["points"]
+    );
+    let variants = chain
+        .catalogue(shop.id())
+        .await
+        .unwrap()
+        .into_iter()
+        .flat_map(|offer| offer.variants);
+    let in_stock: u64 = variants
+        .map(|variant| variant.available * variant.price)
+        .sum();
+    assert_eq!(
+        json!(in_stock),
+        expected["restocked"],
+        "only returned goods are left"
+    );
     let tables = cluster.path("tables");
     cluster.run(&["data", "export", "--shop", "TEA", "--dir", &tables]);
     let sum = format!(
         "SELECT (SELECT sum(paid) FROM '{tables}/order_lines/*.jsonl') + sum(delivery_fee) FROM '{tables}/orders/*.jsonl'"
     );
-    assert_eq!(super::insights::duckdb(&sum).trim(), expected["lines"]["sales"].to_string());
+    assert_eq!(
+        super::insights::duckdb(&sum).trim(),
+        expected["lines"]["sales"].to_string()
+    );
     let offers = cluster.json(&words("mall search 85123A"));
-    assert!(cluster.json(&["data", "together", &offers[0]["product"]["id"].to_string()])[0].is_object());
+    assert!(
+        cluster.json(&["data", "together", &offers[0]["product"]["id"].to_string()])[0].is_object()
+    );
 }

@@ -19,7 +19,10 @@ impl<'a> Installed<'a> {
 
     /// Installs the packages of the checkout or the release at `source`.
     pub(crate) fn from_source(cluster: &'a Cluster, source: &Path) -> Self {
-        let this = Self { cluster, directory: tempfile::tempdir().unwrap() };
+        let this = Self {
+            cluster,
+            directory: tempfile::tempdir().unwrap(),
+        };
         std::os::unix::fs::symlink(source, this.directory.path().join("source")).unwrap();
         // Packing writes to the package's directory, so concurrent tests each pack a copy.
         this.shell(
@@ -37,7 +40,10 @@ impl<'a> Installed<'a> {
 
     /// Runs a script with the variables of the READMEs, and returns its output.
     pub(crate) fn shell(&self, script: &str) -> String {
-        let config = ClientConfig::load(Path::new(&self.cluster.config())).unwrap().chain.unwrap();
+        let config = ClientConfig::load(Path::new(&self.cluster.config()))
+            .unwrap()
+            .chain
+            .unwrap();
         let repository = wmall_tests::repository();
         let tools = repository.join("target/tools/python/bin");
         let node_tools = repository.join("client/js/node_modules/.bin");
@@ -48,7 +54,12 @@ impl<'a> Installed<'a> {
             .current_dir(&self.directory)
             .env(
                 "PATH",
-                format!("{}:{}:{}", tools.display(), node_tools.display(), std::env::var("PATH").unwrap()),
+                format!(
+                    "{}:{}:{}",
+                    tools.display(),
+                    node_tools.display(),
+                    std::env::var("PATH").unwrap()
+                ),
             )
             .envs(explorer.iter().map(|url| ("WMALL_MAILBOX", url.trim())))
             .env("PYTHONPATH", "python")
@@ -57,21 +68,36 @@ impl<'a> Installed<'a> {
                 "WMALL_VALIDATORS",
                 Vec::from_iter(config.validators.iter().map(ToString::to_string)).join(","),
             )
-            .env("WMALL_CHAIN", Hex::from(client(self.cluster).genesis().id().0).to_string())
+            .env(
+                "WMALL_CHAIN",
+                Hex::from(client(self.cluster).genesis().id().0).to_string(),
+            )
             .env("WMALL_KEY", User::of_devnet(self.cluster, "merchant-1").key)
             .output()
             .unwrap();
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{script}\n{text}{}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{script}\n{text}{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         text
     }
 
     /// Saves the first example in a package's README under each name.
     fn save_example(&self, package: &str, names: &[&str]) {
         let readme =
-            std::fs::read_to_string(wmall_tests::repository().join(package).join("README.md")).unwrap();
-        let (_, example) = readme.split("```").nth(1).unwrap().split_once('\n').unwrap();
-        names.iter().for_each(|name| std::fs::write(self.directory.path().join(name), example).unwrap());
+            std::fs::read_to_string(wmall_tests::repository().join(package).join("README.md"))
+                .unwrap();
+        let (_, example) = readme
+            .split("```")
+            .nth(1)
+            .unwrap()
+            .split_once('\n')
+            .unwrap();
+        names
+            .iter()
+            .for_each(|name| std::fs::write(self.directory.path().join(name), example).unwrap());
     }
 }
 
@@ -81,12 +107,17 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
     let cluster = &up_with_merchants(&["2", "--equity"]);
     // A new epoch makes the light clients follow the validator sets.
     decide(cluster, &["seats"]);
-    wait_for(cluster, "the next epoch has started", |status| status["epoch"] == 1);
+    wait_for(cluster, "the next epoch has started", |status| {
+        status["epoch"] == 1
+    });
     let installed = &Installed::new(cluster);
     installed.save_example("client/python", &["example.py"]);
     installed.save_example("client/js", &["example.mjs", "example.ts"]);
     let languages = [
-        ("mypy --strict example.py >&2; python example.py", "python test_sdk.py"),
+        (
+            "mypy --strict example.py >&2; python example.py",
+            "python test_sdk.py",
+        ),
         (
             r#"modules=$REPOSITORY/client/js/node_modules
                "$modules/.bin/tsc" --noEmit --strict --skipLibCheck --module nodenext --typeRoots "$modules/@types" example.ts
@@ -98,7 +129,9 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
         for (example, tests) in languages {
             scope.spawn(move || {
                 let printed = installed.shell(example);
-                ["100 TEA\n", "100 NOODLE\n"].iter().for_each(|line| assert_says(&printed, line));
+                ["100 TEA\n", "100 NOODLE\n"]
+                    .iter()
+                    .for_each(|line| assert_says(&printed, line));
                 installed.shell(tests);
             });
         }
@@ -107,11 +140,20 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
     cluster.run(&["bucket", "create", "addresses"]);
     for language in ["python", "js"] {
         let order = installed.shell(&format!("read -r order name data <{language}.address || true; echo $data | base64 -d >sealed; echo $order $name"));
-        let ((order, name), file) =
-            (order.trim().split_once(' ').unwrap(), installed.directory.path().join("sealed"));
-        cluster.run(&["put", &file.display().to_string(), &format!("addresses/{name}")]);
+        let ((order, name), file) = (
+            order.trim().split_once(' ').unwrap(),
+            installed.directory.path().join("sealed"),
+        );
+        cluster.run(&[
+            "put",
+            &file.display().to_string(),
+            &format!("addresses/{name}"),
+        ]);
         let key = User::of_devnet(cluster, "merchant-1").key;
-        assert_eq!(cluster.json(&["order", "address", order, "--key", &key])["address"], "1 Café Row");
+        assert_eq!(
+            cluster.json(&["order", "address", order, "--key", &key])["address"],
+            "1 Café Row"
+        );
     }
 }
 
@@ -126,12 +168,19 @@ fn both_packages_work_for_a_holder_with_a_rotated_key_and_for_a_till() {
         asset: wmall_ledger::AssetId(1),
         outputs: vec![(alice.id(), 9), (shop.account(), 1)],
     };
-    let paid =
-        tokio::runtime::Runtime::new().unwrap().block_on(client(cluster).act(&shop, batch.body())).unwrap();
-    wait_for_receipt(cluster, &serde_json::json!({ "height": paid.header.sequence.0 }));
+    let paid = tokio::runtime::Runtime::new()
+        .unwrap()
+        .block_on(client(cluster).act(&shop, batch.body()))
+        .unwrap();
+    wait_for_receipt(
+        cluster,
+        &serde_json::json!({ "height": paid.header.sequence.0 }),
+    );
     let key = cluster.path("rotated");
     alice.sends(cluster, &["chain", "key", "rotate", "-O", &key]);
-    let token = cluster.signer_config(&["--key", &key]).replace("client.toml", "rpc.token");
+    let token = cluster
+        .signer_config(&["--key", &key])
+        .replace("client.toml", "rpc.token");
     let authority = cluster.path("net/rpc/rpc.pem");
     let party = cluster.path("net/parties/merchant-1");
     let printed = installed.shell(&format!(
@@ -147,9 +196,25 @@ cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS
     let shop = User::of_devnet(cluster, "merchant-1");
     shop.sends(
         cluster,
-        &["member", "staff", "set", &till.address, "--right", "till", "--daily-limit", "9000"],
+        &[
+            "member",
+            "staff",
+            "set",
+            &till.address,
+            "--right",
+            "till",
+            "--daily-limit",
+            "9000",
+        ],
     );
-    cluster.run(&["points", "secret", "--key", &shop.key, "-O", &format!("{net}/member.secret")]);
+    cluster.run(&[
+        "points",
+        "secret",
+        "--key",
+        &shop.key,
+        "-O",
+        &format!("{net}/member.secret"),
+    ]);
     installed.shell(&format!(
 r#"export WMALL_KEY={net}/parties/till/account.key WMALL_TOKEN=$(cat {net}/parties/till/rpc.token) WMALL_MERCHANT=TEA
 export WMALL_CA={authority} NODE_EXTRA_CA_CERTS={authority} WMALL_MEMBER_SECRET={net}/member.secret WMALL_EXPLORER=$(cat {net}/explorer.url)
@@ -163,18 +228,29 @@ node customer.mjs python till.py && node customer.mjs node till.js"#));
 fn a_shop_and_its_buyer_use_both_packages_and_duckdb() {
     let scene = super::commerce::Scene::new();
     let cluster = &scene.cluster;
-    let mut script =
-        format!("export WMALL_CA={}", cluster.path("net/rpc/rpc.pem"));
+    let mut script = format!("export WMALL_CA={}", cluster.path("net/rpc/rpc.pem"));
     for (name, user) in [("SHOP", &scene.shop), ("BUYER", &scene.alice)] {
-        let token = cluster.signer_config(&["--key", &user.key]).replace("client.toml", "rpc.token");
+        let token = cluster
+            .signer_config(&["--key", &user.key])
+            .replace("client.toml", "rpc.token");
         script += &format!(" {name}_KEY={} {name}_TOKEN=$(cat {token})", user.key);
     }
     Installed::new(cluster).shell(&(script + "; python commerce.py; node commerce.mjs"));
-    assert_eq!(scene.texts(&scene.shop, "--order 1"), serde_json::json!(["from JS 好", "from Python 好"]));
-    scene.gets(&scene.shop, &format!("data export --shop TEA --dir {}", cluster.path("tables")));
+    assert_eq!(
+        scene.texts(&scene.shop, "--order 1"),
+        serde_json::json!(["from JS 好", "from Python 好"])
+    );
+    scene.gets(
+        &scene.shop,
+        &format!("data export --shop TEA --dir {}", cluster.path("tables")),
+    );
     let guide = include_str!("../../../docs/guides/data.md")
         .replace("'tables/", &format!("'{}/", cluster.path("tables")));
-    for query in guide.split("```sql").skip(1).map(|rest| rest.split("```").next().unwrap()) {
+    for query in guide
+        .split("```sql")
+        .skip(1)
+        .map(|rest| rest.split("```").next().unwrap())
+    {
         assert!(!super::insights::duckdb(query).is_empty(), "{query}");
     }
 }

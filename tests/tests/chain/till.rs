@@ -21,8 +21,12 @@ pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
 fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Value, Value) {
     let import = [&["points", "import", "--key", &shop.key], options].concat();
     let mut first = cluster.spawn(&import);
-    cluster
-        .wait_answer(&words("points show TEA"), "some rows are recorded", LONG, |shown| shown["held"] != "0");
+    cluster.wait_answer(
+        &words("points show TEA"),
+        "some rows are recorded",
+        LONG,
+        |shown| shown["held"] != "0",
+    );
     first.kill().unwrap();
     first.wait().unwrap();
     let second = std::thread::scope(|scope| {
@@ -30,7 +34,10 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
         cluster.devnet("kill", "validator-2", &[]);
         second.join().unwrap()
     });
-    assert!(second["recorded"] != 0 && second["already_recorded"] != 0, "the kill was not midway: {second}");
+    assert!(
+        second["recorded"] != 0 && second["already_recorded"] != 0,
+        "the kill was not midway: {second}"
+    );
     let third = cluster.json(&import);
     assert_eq!(third["recorded"], 0);
     (third, cluster.json(&words("points show TEA")))
@@ -48,17 +55,39 @@ fn an_import_counts_once_despite_kills() {
     }
     let file = cluster.write("sales.csv", text.as_bytes());
     let import = |file: &str, per| shop.fails(cluster, &["points", "import", file, "--per", per]);
-    assert_says(&import(&cluster.write("bad.csv", format!("{text}R;1;x").as_bytes()), "1"), "line 8002");
+    assert_says(
+        &import(
+            &cluster.write("bad.csv", format!("{text}R;1;x").as_bytes()),
+            "1",
+        ),
+        "line 8002",
+    );
     assert_eq!(cluster.json(&words("points show TEA"))["supply"], "0");
 
     let (_, points) = import_despite_kills(cluster, &shop, &[&file, "--per", "1.00"]);
-    let total = |sign: i64| json!(nets.iter().map(|net| (sign * net).max(0)).sum::<i64>().to_string());
-    assert_eq!((&points["supply"], &points["debt"]), (&total(1), &total(-1)));
+    let total = |sign: i64| {
+        json!(
+            nets.iter()
+                .map(|net| (sign * net).max(0))
+                .sum::<i64>()
+                .to_string()
+        )
+    };
+    assert_eq!(
+        (&points["supply"], &points["debt"]),
+        (&total(1), &total(-1))
+    );
     for (member, net) in nets.into_iter().enumerate().take(5) {
-        assert_eq!(card(cluster, &shop, &format!("M{member}")), (net.max(0), (-net).max(0)));
+        assert_eq!(
+            card(cluster, &shop, &format!("M{member}")),
+            (net.max(0), (-net).max(0))
+        );
     }
     assert_says(
-        &import(&cluster.write("start.csv", b"reference,member,amount\nR0,M0,-50.99"), "2"),
+        &import(
+            &cluster.write("start.csv", b"reference,member,amount\nR0,M0,-50.99"),
+            "2",
+        ),
         "line 2: the reference \"R0\" was recorded before",
     );
 }
@@ -66,22 +95,33 @@ fn an_import_counts_once_despite_kills() {
 #[test]
 #[ignore = "real: needs the Online Retail invoices"]
 fn a_real_year_of_invoices_is_imported_despite_kills() {
-    let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else { return };
+    let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else {
+        return;
+    };
     let cluster = &up_with_merchants(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
-    let (totals, points) =
-        import_despite_kills(cluster, &shop, &[&file, "--per", "1000", "--columns", columns]);
+    let (totals, points) = import_despite_kills(
+        cluster,
+        &shop,
+        &[&file, "--per", "1000", "--columns", columns],
+    );
     assert_eq!(
         ["rows", "without_member", "members"].map(|name| totals[name].as_u64().unwrap()),
         [25_900, 3710, 4372]
     );
-    assert_eq!((&points["supply"], &points["debt"]), (&json!("8306446"), &json!("13207")));
+    assert_eq!(
+        (&points["supply"], &points["debt"]),
+        (&json!("8306446"), &json!("13207"))
+    );
     assert_eq!(card(cluster, &shop, "17850"), (5277, 0));
 
     let visitor = wmall_tests::browser::Browser::new(&cluster.folder());
     let page = visitor.json("/assets/TEA");
-    assert_eq!([&page["supply"]["amount"], &page["customer_debts"]["amount"]], ["8306446", "13207"]);
+    assert_eq!(
+        [&page["supply"]["amount"], &page["customer_debts"]["amount"]],
+        ["8306446", "13207"]
+    );
     let printed = super::sdk::Installed::new(cluster).shell(
         r#"python -c 'import os, wmall
 chain = wmall.Client(os.environ["WMALL_VALIDATORS"].split(","), os.environ["WMALL_CHAIN"])
@@ -118,27 +158,54 @@ impl Connector {
         let secret = cluster.write("webhook.secret", format!("{SECRET}\r\n").as_bytes());
         let mut command = Command::new(wmall_tests::binary());
         command
-            .args(["--config", &cluster.signer_config(&["--key", &shop.key]), "--timeout", "5s"])
+            .args([
+                "--config",
+                &cluster.signer_config(&["--key", &shop.key]),
+                "--timeout",
+                "5s",
+            ])
             .args(words("points connector run --per 2 --listen 127.0.0.1:0"));
         command
-            .args(["--key", &shop.key, "--dir", &cluster.path("queue"), "--webhook-secret", &secret])
+            .args([
+                "--key",
+                &shop.key,
+                "--dir",
+                &cluster.path("queue"),
+                "--webhook-secret",
+                &secret,
+            ])
             .args(options);
-        let (mut child, mut line) = (command.stdout(Stdio::piped()).spawn().unwrap(), String::new());
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        let (mut child, mut line) = (
+            command.stdout(Stdio::piped()).spawn().unwrap(),
+            String::new(),
+        );
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         Self(child, line.split('/').nth(2).unwrap().into())
     }
 
     /// Returns the status of the response to a sale that is signed with `secret`.
     fn post(&self, secret: &str, body: &Value) -> u16 {
-        let (body, key) = (body.to_string(), hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()));
-        let signature = Hex(hmac::sign(&key, body.as_bytes()).as_ref().try_into().unwrap());
+        let (body, key) = (
+            body.to_string(),
+            hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()),
+        );
+        let signature = Hex(hmac::sign(&key, body.as_bytes())
+            .as_ref()
+            .try_into()
+            .unwrap());
         let head = format!(
             "Host: till\r\nConnection: close\r\nX-Wmall-Signature: sha256={signature}\r\nX-WC-Webhook-Signature: {}\r\nContent-Length: {}",
-            json!(wmall_chain_api::Bytes(signature.0.into())).as_str().unwrap(),
+            json!(wmall_chain_api::Bytes(signature.0.into()))
+                .as_str()
+                .unwrap(),
             body.len()
         );
         let (mut stream, mut status) = (std::net::TcpStream::connect(&self.1).unwrap(), [0; 12]);
-        stream.write_all(format!("POST /sales HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        stream
+            .write_all(format!("POST /sales HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes())
+            .unwrap();
         stream.read_exact(&mut status).unwrap();
         String::from_utf8_lossy(&status[9..]).parse().unwrap()
     }
@@ -155,11 +222,15 @@ impl Connector {
 fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
-    shop.sends(cluster, &words("points award --member 9 --points 1 --reference used"));
+    shop.sends(
+        cluster,
+        &words("points award --member 9 --points 1 --reference used"),
+    );
     let connector = Connector::start(cluster, &shop);
-    let sale =
-        |reference: &str, amount: Value| json!({ "reference": reference, "member": 7, "amount": amount });
-    VALIDATORS[2..].iter().for_each(|name| cluster.devnet("kill", name, &[]));
+    let sale = |reference: &str, amount: Value| json!({ "reference": reference, "member": 7, "amount": amount });
+    VALIDATORS[2..]
+        .iter()
+        .for_each(|name| cluster.devnet("kill", name, &[]));
     assert_eq!(connector.post("another secret", &sale("a", json!(8))), 401);
     for (body, status) in [
         (sale("a", json!("10.99")), 202),
@@ -175,20 +246,31 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
-                (0..20).for_each(|n| assert_eq!(connector.post(SECRET, &sale(&n.to_string(), json!(2))), 202))
+                (0..20).for_each(|n| {
+                    assert_eq!(connector.post(SECRET, &sale(&n.to_string(), json!(2))), 202)
+                })
             });
         }
     });
     connector.wait_for_health(&[" 503 ", "is not final"]);
     drop(connector);
-    VALIDATORS[2..].iter().for_each(|name| cluster.devnet("start", name, &[]));
+    VALIDATORS[2..]
+        .iter()
+        .for_each(|name| cluster.devnet("start", name, &[]));
     wait_for(cluster, "all are active", is_active);
 
     let connector = Connector::start(cluster, &shop);
     assert_eq!(connector.post(SECRET, &sale("a", json!(10))), 202);
     connector.wait_for_health(&[" 503 ", "\"queued\":0", "\"rejected\":1"]);
-    wait_until("the sales are recorded once", LONG, || card(cluster, &shop, "7") == (5 - 2 + 20, 0));
-    let rejected = std::fs::read_dir(cluster.path("queue/rejected")).unwrap().next().unwrap().unwrap().path();
+    wait_until("the sales are recorded once", LONG, || {
+        card(cluster, &shop, "7") == (5 - 2 + 20, 0)
+    });
+    let rejected = std::fs::read_dir(cluster.path("queue/rejected"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
     assert_says(&std::fs::read_to_string(&rejected).unwrap(), "used");
     std::fs::remove_file(rejected).unwrap();
     connector.wait_for_health(&[" 200 "]);
@@ -204,11 +286,26 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
     });
     let (mut stream, _) = accepted.unwrap();
     let mut request = Vec::new();
-    BufReader::new(&stream).read_until(b'}', &mut request).unwrap();
-    write!(stream, "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").unwrap();
-    let (head, body) = std::str::from_utf8(&request).unwrap().split_once("\r\n\r\n").unwrap();
-    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes()), body.as_bytes());
-    assert_says(head, &format!("sha256={}", Hex(tag.as_ref().try_into().unwrap())));
+    BufReader::new(&stream)
+        .read_until(b'}', &mut request)
+        .unwrap();
+    write!(
+        stream,
+        "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+    )
+    .unwrap();
+    let (head, body) = std::str::from_utf8(&request)
+        .unwrap()
+        .split_once("\r\n\r\n")
+        .unwrap();
+    let tag = hmac::sign(
+        &hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes()),
+        body.as_bytes(),
+    );
+    assert_says(
+        head,
+        &format!("sha256={}", Hex(tag.as_ref().try_into().unwrap())),
+    );
     serde_json::from_str(body).unwrap()
 }
 
@@ -217,13 +314,22 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     let cluster = &up_in_production(&["2"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let with_file = |command: &str, text: &str| {
-        format!("points {command} {}", cluster.write("file.csv", text.as_bytes()))
+        format!(
+            "points {command} {}",
+            cluster.write("file.csv", text.as_bytes())
+        )
     };
     let run = |command: &str| cluster.json(&[&words(command)[..], &["--key", &shop.key]].concat());
     let opening = with_file("connector opening", "member,points\n1,100\n2,-5\n");
     assert_eq!([(); 2].map(|()| run(&opening)["recorded"].clone()), [2, 0]);
     let till = User::new(cluster, "till");
-    shop.sends(cluster, &words(&format!("member staff set {} --right till --daily-limit 500", till.address)));
+    shop.sends(
+        cluster,
+        &words(&format!(
+            "member staff set {} --right till --daily-limit 500",
+            till.address
+        )),
+    );
     let secret = cluster.path("member.secret");
     cluster.run(&["points", "secret", "--key", &shop.key, "-O", &secret]);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -235,20 +341,34 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     let connector = Connector::start_with(cluster, &till, &words(&options));
 
     // A receipt with a redemption also earns, and rejected rows block no other.
-    shop.sends(cluster, &words("points redeem --member 1 --points 10 --reference R3"));
+    shop.sends(
+        cluster,
+        &words("points redeem --member 1 --points 10 --reference R3"),
+    );
     assert_eq!(receive_notice(&listener, 500)["reference"], "R3");
     drop(connector);
-    shop.sends(cluster, &words("points award --member 9 --points 1 --reference used"));
+    shop.sends(
+        cluster,
+        &words("points award --member 9 --points 1 --reference used"),
+    );
     let rows = "reference,member,amount,original reference\nC1,,-5,R3\nused,2,7,\nR3,1,30,\nC2,2,-1,lost\nR4,2,40,\n";
     for _ in 0..2 {
-        assert_says(&shop.fails(cluster, &words(&with_file("import --per 1", rows))), "2 bad rows");
+        assert_says(
+            &shop.fails(cluster, &words(&with_file("import --per 1", rows))),
+            "2 bad rows",
+        );
     }
     // A notice that the killed connector had begun may wait in the listener's backlog.
     while listener.accept().is_ok() {}
     let connector = Connector::start_with(cluster, &till, &words(&options));
     let notice = || {
         let notice = receive_notice(&listener, 200);
-        json!([notice["kind"], notice["points"], notice["member"], notice["proven"]])
+        json!([
+            notice["kind"],
+            notice["points"],
+            notice["member"],
+            notice["proven"]
+        ])
     };
     assert_eq!(notice(), json!(["redeemed", "10", "1", true]));
 
@@ -268,15 +388,32 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
         assert_eq!(connector.post(SECRET, &order), 202);
     }
     connector.wait_for_health(&["\"queued\":1,", "\"rejected\":0", "daily limit"]);
-    wait_until("the orders are recorded", LONG, || card(cluster, &shop, "7") == (20, 0));
-    assert_eq!(run(&with_file("connector compare", "member,points\n1,115\n2,35\n7,20\n9,1"))["equal"], 4);
+    wait_until("the orders are recorded", LONG, || {
+        card(cluster, &shop, "7") == (20, 0)
+    });
+    assert_eq!(
+        run(&with_file(
+            "connector compare",
+            "member,points\n1,115\n2,35\n7,20\n9,1"
+        ))["equal"],
+        4
+    );
     assert_says(
-        &shop.fails(cluster, &words(&with_file("connector compare", "member,points\n1,115\n2,35\n7,20"))),
+        &shop.fails(
+            cluster,
+            &words(&with_file(
+                "connector compare",
+                "member,points\n1,115\n2,35\n7,20",
+            )),
+        ),
         "differ",
     );
 
     let alice = User::new(cluster, "alice");
-    shop.sends(cluster, &words(&format!("points link offer --member 2 {}", alice.address)));
+    shop.sends(
+        cluster,
+        &words(&format!("points link offer --member 2 {}", alice.address)),
+    );
     alice.sends(cluster, &words("points link accept TEA"));
     alice.sends(cluster, &words("exchange convert TEA NOODLE --points 8"));
     assert_eq!(notice(), json!(["sold", "8", "2", true]));
@@ -286,10 +423,22 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
         units: 300,
         in_points: false,
     };
-    let convert = vec![wmall_chain_runtime::mall::Conversion { merchant: shop.id(), units: 3, limit: 0 }];
-    let pay = wmall_chain_runtime::bills::Act::Pay { bill, convert, until_ms: u64::MAX }.body();
+    let convert = vec![wmall_chain_runtime::mall::Conversion {
+        merchant: shop.id(),
+        units: 3,
+        limit: 0,
+    }];
+    let pay = wmall_chain_runtime::bills::Act::Pay {
+        bill,
+        convert,
+        until_ms: u64::MAX,
+    }
+    .body();
     let key = KeyFile::load(alice.key.as_ref()).unwrap();
-    tokio::runtime::Runtime::new().unwrap().block_on(client(cluster).act(&key, pay)).unwrap();
+    tokio::runtime::Runtime::new()
+        .unwrap()
+        .block_on(client(cluster).act(&key, pay))
+        .unwrap();
     assert_eq!(notice(), json!(["sold", "3", "2", false]));
 
     let rotated = cluster.path("rotated.secret");
@@ -302,6 +451,12 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
         "--key",
         &shop.key,
     ]);
-    let again = with_file(&format!("connector opening --member-secret {rotated}"), "member,points\n1,100");
-    assert_says(&shop.fails(cluster, &words(&again)), "earlier member secret");
+    let again = with_file(
+        &format!("connector opening --member-secret {rotated}"),
+        "member,points\n1,100",
+    );
+    assert_says(
+        &shop.fails(cluster, &words(&again)),
+        "earlier member secret",
+    );
 }

@@ -6,17 +6,26 @@ use super::*;
 fn delete_is_limited_and_can_be_undone() {
     let cluster = cluster();
     let source = cluster.path("source");
-    let sync = |options: &[&'static str]| [&["sync", source.as_str(), "b/", "--delete"], options].concat();
+    let sync =
+        |options: &[&'static str]| [&["sync", source.as_str(), "b/", "--delete"], options].concat();
     let stored = || names(&cluster.json(&["ls", "b/区块/"])).len();
     (0..21).for_each(|n| write(&source, &format!("区块/{n}"), b"block"));
     write(&source, "LOCK", b"");
     cluster.run(&sync(&[]));
     cluster.run(&["rm", "b/区块/20"]);
     fs::remove_dir_all(format!("{source}/区块")).unwrap();
-    cluster.fails(&sync(&["--max-delete", "100%"])).expect(5, "unsafe");
+    cluster
+        .fails(&sync(&["--max-delete", "100%"]))
+        .expect(5, "unsafe");
     write(&source, "LOG", b"started");
-    cluster.fails(&sync(&["--max-delete", "20", "--min-age", "1h"])).expect(1, "files_failed");
-    for options in [&[][..], &["--max-delete", "19"], &["--max-delete", "20", "--require", "mounted"]] {
+    cluster
+        .fails(&sync(&["--max-delete", "20", "--min-age", "1h"]))
+        .expect(1, "files_failed");
+    for options in [
+        &[][..],
+        &["--max-delete", "19"],
+        &["--max-delete", "20", "--require", "mounted"],
+    ] {
         cluster.fails(&sync(options)).expect(5, "unsafe");
     }
     assert_eq!(stored(), 20);
@@ -24,7 +33,10 @@ fn delete_is_limited_and_can_be_undone() {
     let summary = cluster.json(&sync(&["--max-delete", "20", "--require", "LOG"]));
     assert_eq!(stored(), 0);
     let undo = summary["undo"].as_str().unwrap().replace('\'', "");
-    assert_eq!(cluster.json(&Vec::from_iter(undo.split(' ').skip(1)))["restored"], 20);
+    assert_eq!(
+        cluster.json(&Vec::from_iter(undo.split(' ').skip(1)))["restored"],
+        20
+    );
     assert_eq!(cluster.json(&["undelete", "-r", "b/"])["restored"], 1);
     assert_eq!(stored(), 21);
 }
@@ -36,14 +48,20 @@ fn retention_locks_no_half_written_file() {
     cluster.run(&["bucket", "set", "b", "--retain", "3650d"]);
     write(&source, "1.era", b"first");
     let mut watch = cluster.spawn(&["-o", "json", "sync", &source, "b/", "--watch"]);
-    let first =
-        serde_json::Deserializer::from_reader(watch.stdout.take().unwrap()).into_iter::<Value>().next();
+    let first = serde_json::Deserializer::from_reader(watch.stdout.take().unwrap())
+        .into_iter::<Value>()
+        .next();
     watch.kill().unwrap();
     watch.wait().unwrap();
     assert_eq!(counts(&first.unwrap().unwrap()), [0, 0, 0, 1, 0]);
 
-    let writer = File::options().write(true).open(format!("{source}/1.era")).unwrap();
-    cluster.fails(&["sync", &source, "b/"]).expect(1, "files_failed");
+    let writer = File::options()
+        .write(true)
+        .open(format!("{source}/1.era"))
+        .unwrap();
+    cluster
+        .fails(&["sync", &source, "b/"])
+        .expect(1, "files_failed");
     writer.write_all_at(b" second", 5).unwrap();
     drop(writer);
     cluster.run(&["sync", &source, "b/"]);
@@ -61,14 +79,28 @@ fn a_growing_file_is_charged_once_and_its_versions_can_be_purged() {
         cluster.json(&["bucket", "show", "b"])[0]["trash_bytes"].clone()
     };
     let content = bytes(1, 2 * MIB + 4);
-    assert_eq!([1, 2, 3].map(|tail| charged_after(&content[..2 * MIB + tail], &[])), [0, 1, 1 + 2]);
+    assert_eq!(
+        [1, 2, 3].map(|tail| charged_after(&content[..2 * MIB + tail], &[])),
+        [0, 1, 1 + 2]
+    );
     assert_eq!(charged_after(&content, &["--purge-grown"]), 3);
-    assert_eq!(charged_after(&[&content[..2 * MIB], b"other"].concat(), &["--purge-grown"]), 3 + 4);
+    assert_eq!(
+        charged_after(
+            &[&content[..2 * MIB], b"other"].concat(),
+            &["--purge-grown"]
+        ),
+        3 + 4
+    );
     cluster.run(&["meta", "snapshot", "save", &cluster.path("snapshot")]);
     cluster.run(&["meta", "snapshot", "verify", &cluster.path("snapshot")]);
 
-    cluster.fails(&["rm", "-r", "b/", "--removed"]).expect(5, "unsafe");
-    assert_eq!(cluster.json(&["rm", "-r", "b/", "--removed", "--yes"])["removed"], 3);
+    cluster
+        .fails(&["rm", "-r", "b/", "--removed"])
+        .expect(5, "unsafe");
+    assert_eq!(
+        cluster.json(&["rm", "-r", "b/", "--removed", "--yes"])["removed"],
+        3
+    );
     let bucket = &cluster.json(&["bucket", "show", "b"])[0];
     assert_eq!([&bucket["objects"], &bucket["trash_bytes"]], [1, 0]);
 }
@@ -78,13 +110,29 @@ fn no_command_overwrites_or_removes_a_key() {
     let cluster = cluster();
     let home = cluster.path("home");
     let key = format!("{home}/alice.key");
-    let init = ["cluster", "init", "--dir", &home, "--metadata", "metadata-1=127.0.0.1:1"];
+    let init = [
+        "cluster",
+        "init",
+        "--dir",
+        &home,
+        "--metadata",
+        "metadata-1=127.0.0.1:1",
+    ];
     cluster.run(&init);
     cluster.run(&["chain", "key", "new", &key]);
     fs::rename(format!("{home}/ca"), cluster.path("offline")).unwrap();
     cluster.put(&cluster.write("small", b"x"), &["b/alice.key"]);
-    cluster.put(&cluster.write("large", &vec![0; 16 * MIB]), &["b/other/large"]);
-    let keys = || Tree::from_iter(tree(&home).into_iter().filter(|(name, _)| name.contains("key")));
+    cluster.put(
+        &cluster.write("large", &vec![0; 16 * MIB]),
+        &["b/other/large"],
+    );
+    let keys = || {
+        Tree::from_iter(
+            tree(&home)
+                .into_iter()
+                .filter(|(name, _)| name.contains("key")),
+        )
+    };
     let before = keys();
     for command in [
         &init[..],
@@ -93,7 +141,14 @@ fn no_command_overwrites_or_removes_a_key() {
         &["meta", "snapshot", "save", &key],
         &["chain", "token", &key, "name"],
         &["sync", "b/", &home, "--exclude", "other"],
-        &["sync", "b/other/", &home, "--delete", "--max-delete", "100%"],
+        &[
+            "sync",
+            "b/other/",
+            &home,
+            "--delete",
+            "--max-delete",
+            "100%",
+        ],
     ] {
         let failed = cluster.fails(command);
         assert!(format!("{failed:?}").contains(" hold"), "{failed:?}");

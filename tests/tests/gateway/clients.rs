@@ -63,7 +63,9 @@ impl Balancer {
         }
         self.stalled.fetch_add(1, Relaxed);
         let _ = self.gate.acquire().await;
-        tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop)
+        tokio::io::copy_bidirectional(&mut client, &mut server)
+            .await
+            .map(drop)
     }
 }
 
@@ -71,11 +73,22 @@ fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
     let (home, tools) = (cluster.path(client), repository().join("target/tools/s3"));
     std::fs::create_dir(&home).unwrap();
     let mut script = Command::new("timeout");
-    script.arg("200").arg(repository().join("tests/s3/clients.sh")).args([client, &cluster.path("in")]);
+    script
+        .arg("200")
+        .arg(repository().join("tests/s3/clients.sh"))
+        .args([client, &cluster.path("in")]);
     // Nothing of the user's own configuration, proxies or credentials may apply.
-    script.env_clear().env("PATH", format!("{}/bin:{}", tools.display(), std::env::var("PATH").unwrap()));
-    script.envs(environment(cluster)).env("AWS_ENDPOINT_URL", format!("http://{endpoint}"));
-    script.env("AWS_EC2_METADATA_DISABLED", "true").env("HOME", &home).current_dir(&home);
+    script.env_clear().env(
+        "PATH",
+        format!("{}/bin:{}", tools.display(), std::env::var("PATH").unwrap()),
+    );
+    script
+        .envs(environment(cluster))
+        .env("AWS_ENDPOINT_URL", format!("http://{endpoint}"));
+    script
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env("HOME", &home)
+        .current_dir(&home);
     let output = script.output().unwrap();
     assert!(
         output.status.success(),
@@ -92,7 +105,11 @@ async fn run_object_store(
     let env = environment(cluster);
     let store = object_store::aws::AmazonS3Builder::new()
         .with_endpoint(format!("http://{endpoint}"))
-        .with_client_options(object_store::ClientOptions::new().with_allow_http(true).with_timeout(3 * LONG))
+        .with_client_options(
+            object_store::ClientOptions::new()
+                .with_allow_http(true)
+                .with_timeout(3 * LONG),
+        )
         .with_region(&env["AWS_REGION"])
         .with_access_key_id(&env["AWS_ACCESS_KEY_ID"])
         .with_secret_access_key(&env["AWS_SECRET_ACCESS_KEY"])
@@ -104,12 +121,30 @@ async fn run_object_store(
     upload.finish().await?;
     store.rename(&name, &copy).await?;
     assert!(store.get(&copy).await?.bytes().await? == content);
-    let created = store.put_opts(&name, "1".into(), PutMode::Create.into()).await?;
-    let again = store.put_opts(&name, "2".into(), PutMode::Create.into()).await;
-    assert!(matches!(again, Err(object_store::Error::AlreadyExists { .. })), "{again:?}");
-    store.put_opts(&name, "3".into(), PutMode::Update(created.into()).into()).await?;
-    let listed: Vec<_> = store.list_with_offset(Some(&"object_store".into()), &copy).try_collect().await?;
-    assert_eq!(listed.into_iter().map(|object| object.location).collect::<Vec<_>>(), [name]);
+    let created = store
+        .put_opts(&name, "1".into(), PutMode::Create.into())
+        .await?;
+    let again = store
+        .put_opts(&name, "2".into(), PutMode::Create.into())
+        .await;
+    assert!(
+        matches!(again, Err(object_store::Error::AlreadyExists { .. })),
+        "{again:?}"
+    );
+    store
+        .put_opts(&name, "3".into(), PutMode::Update(created.into()).into())
+        .await?;
+    let listed: Vec<_> = store
+        .list_with_offset(Some(&"object_store".into()), &copy)
+        .try_collect()
+        .await?;
+    assert_eq!(
+        listed
+            .into_iter()
+            .map(|object| object.location)
+            .collect::<Vec<_>>(),
+        [name]
+    );
     Ok(())
 }
 
@@ -137,19 +172,28 @@ fn real_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
         let run = |(client, endpoint)| scope.spawn(move || run_client(cluster, client, endpoint));
         let mut clients: Vec<_> = CLIENTS.into_iter().zip(endpoints).map(run).collect();
         clients.push(scope.spawn(|| {
-            runtime.block_on(run_object_store(cluster, endpoints[CLIENTS.len()], &content)).unwrap()
+            runtime
+                .block_on(run_object_store(
+                    cluster,
+                    endpoints[CLIENTS.len()],
+                    &content,
+                ))
+                .unwrap()
         }));
         wait_until("every client is in the middle of a transfer", LONG, || {
-            clients
-                .iter()
-                .zip(&balancers)
-                .all(|(client, balancer)| client.is_finished() || balancer.stalled.load(Relaxed) > 0)
+            clients.iter().zip(&balancers).all(|(client, balancer)| {
+                client.is_finished() || balancer.stalled.load(Relaxed) > 0
+            })
         });
         cluster.devnet("kill", "gateway-1", &[]);
         cluster.devnet("kill", "data-1", &[]);
         gate.close();
     });
-    assert!(balancers.iter().all(|balancer| balancer.stalled.load(Relaxed) > 0));
+    assert!(
+        balancers
+            .iter()
+            .all(|balancer| balancer.stalled.load(Relaxed) > 0)
+    );
 }
 
 #[test]

@@ -12,11 +12,20 @@ use super::{LONG, MIB, up};
 
 fn finding(cluster: &Cluster, code: &str) -> Option<String> {
     let findings = cluster.json_any(&["health"]);
-    Some(findings.as_array()?.iter().find(|finding| finding["code"] == code)?["what"].as_str()?.into())
+    Some(
+        findings
+            .as_array()?
+            .iter()
+            .find(|finding| finding["code"] == code)?["what"]
+            .as_str()?
+            .into(),
+    )
 }
 
 fn wait_for_finding(cluster: &Cluster, code: &str, text: &str) {
-    wait_until(code, LONG, || finding(cluster, code).is_some_and(|what| what.contains(text)));
+    wait_until(code, LONG, || {
+        finding(cluster, code).is_some_and(|what| what.contains(text))
+    });
 }
 
 #[test]
@@ -39,16 +48,23 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
     .lines()
     {
         let mut start = vec![0; 16 * MIB];
-        let file = std::fs::File::options().read(true).write(true).open(path).unwrap();
+        let file = std::fs::File::options()
+            .read(true)
+            .write(true)
+            .open(path)
+            .unwrap();
         std::os::unix::fs::FileExt::read_at(&file, &mut start, 0).unwrap();
         if let Some(at) = start.windows(64).position(|window| window == marker) {
-            damaged += std::os::unix::fs::FileExt::write_at(&file, &[!marker[0]], at as u64).unwrap();
+            damaged +=
+                std::os::unix::fs::FileExt::write_at(&file, &[!marker[0]], at as u64).unwrap();
         }
     }
     assert_eq!(damaged, 1);
     let range = format!("bytes={0}-{0}", 5 * MIB);
-    let (part, cut) =
-        (s3.begin("GET /blocks/large", &[("range", &range)], 0), s3.call("GET /blocks/large").is(200));
+    let (part, cut) = (
+        s3.begin("GET /blocks/large", &[("range", &range)], 0),
+        s3.call("GET /blocks/large").is(200),
+    );
     Reply::read(&part).fails(503, "SlowDown");
     assert_eq!(cut.header("content-length"), content.len().to_string());
     assert!(cut.body.len() <= 4 * MIB && content.starts_with(&cut.body));
@@ -57,38 +73,71 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
     cluster.devnet("kill", "metadata-1", &[]);
     s3.send("PUT /blocks/x", &[], b"x").fails(503, "SlowDown");
     wait_until("the gateway is not ready", LONG, || {
-        http_get(&cluster.ops("gateway-1"), "/readyz").unwrap().contains("not ready")
+        http_get(&cluster.ops("gateway-1"), "/readyz")
+            .unwrap()
+            .contains("not ready")
     });
     cluster.devnet("start", "metadata-1", &[]);
-    wait_until("writes resume", LONG, || s3.send("PUT /blocks/x", &[], b"x").status == 200);
+    wait_until("writes resume", LONG, || {
+        s3.send("PUT /blocks/x", &[], b"x").status == 200
+    });
 }
 
 #[test]
 fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
     let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
-    let beats = || cluster.metric("metadata-1", "wmall_calls_total{call=\"gateway_beat\",outcome=\"ok\"}");
+    let beats = || {
+        cluster.metric(
+            "metadata-1",
+            "wmall_calls_total{call=\"gateway_beat\",outcome=\"ok\"}",
+        )
+    };
     let before = beats();
-    wait_until("both gateways have reported", LONG, || beats() >= before + 4);
+    wait_until("both gateways have reported", LONG, || {
+        beats() >= before + 4
+    });
     let mut upload = s3.begin("PUT /blocks/late", &[], 4);
     upload.write_all(b"la").unwrap();
     wait_until("the upload has begun", LONG, || {
         cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes") < 1 << 30
     });
     cluster.signal("gateway-1", Signal::TERM);
-    wait_until("new connections are refused", LONG, || std::net::TcpStream::connect(&s3.address).is_err());
+    wait_until("new connections are refused", LONG, || {
+        std::net::TcpStream::connect(&s3.address).is_err()
+    });
     upload.write_all(b"te").unwrap();
     Reply::read(&upload).is(200);
-    assert_eq!(S3::of(&cluster, "gateway-2").call("GET /blocks/late").text(), "late");
-    wait_until("it has exited", LONG, || cluster.process("gateway-1")["running"] == false);
+    assert_eq!(
+        S3::of(&cluster, "gateway-2")
+            .call("GET /blocks/late")
+            .text(),
+        "late"
+    );
+    wait_until("it has exited", LONG, || {
+        cluster.process("gateway-1")["running"] == false
+    });
     let log = std::fs::read_to_string(cluster.folder().join("logs/gateway-1.log")).unwrap();
-    assert!(log.contains(r#""method":"PUT","path":"/blocks/late""#), "{log}");
+    assert!(
+        log.contains(r#""method":"PUT","path":"/blocks/late""#),
+        "{log}"
+    );
 
     // A new leader notices it too.
     cluster.devnet("kill", "gateway-2", &[]);
     cluster.reconfigure("metadata-1", |_| ());
     wait_for_finding(&cluster, "GATEWAYS_DOWN", "gateway-2");
-    assert!(!finding(&cluster, "GATEWAYS_DOWN").unwrap().contains("gateway-1"));
-    assert_eq!(cluster.metric("metadata-1", "wmall_health{code=\"GATEWAYS_DOWN\",severity=\"warning\"}"), 1);
+    assert!(
+        !finding(&cluster, "GATEWAYS_DOWN")
+            .unwrap()
+            .contains("gateway-1")
+    );
+    assert_eq!(
+        cluster.metric(
+            "metadata-1",
+            "wmall_health{code=\"GATEWAYS_DOWN\",severity=\"warning\"}"
+        ),
+        1
+    );
     cluster.run(&["node", "revoke", "gateway-2"]);
     assert_eq!(finding(&cluster, "GATEWAYS_DOWN"), None);
 }
@@ -109,32 +158,99 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
         cluster.write(name, pem.as_bytes())
     };
     issue("expired.pem", 2020);
-    let token = cluster.run(&["node", "token", "create", "--role", "gateway", "--name", "edge"]);
+    let token = cluster.run(&[
+        "node", "token", "create", "--role", "gateway", "--name", "edge",
+    ]);
     assert_eq!(cluster.json(&["node", "token", "ls"])[0]["role"], "gateway");
     let (home, address) = (cluster.path("edge"), wmall_runtime::ports::free().unwrap());
-    let init = ["gateway", "init", "--join", token.lines().last().unwrap(), "--dir", &home, "--listen"];
-    assert!(wmall_fails(&[&init[..], &["0.0.0.0:1"]].concat()).stderr.contains("--allow-plain-http"));
-    let (listen, certificate, key) = (address.to_string(), cluster.path("tls.pem"), cluster.path("tls.key"));
-    let joined =
-        wmall(&[&init[..], &[&listen, "--tls-certificate", &certificate, "--tls-key", &key]].concat());
+    let init = [
+        "gateway",
+        "init",
+        "--join",
+        token.lines().last().unwrap(),
+        "--dir",
+        &home,
+        "--listen",
+    ];
+    assert!(
+        wmall_fails(&[&init[..], &["0.0.0.0:1"]].concat())
+            .stderr
+            .contains("--allow-plain-http")
+    );
+    let (listen, certificate, key) = (
+        address.to_string(),
+        cluster.path("tls.pem"),
+        cluster.path("tls.key"),
+    );
+    let joined = wmall(
+        &[
+            &init[..],
+            &[
+                &listen,
+                "--tls-certificate",
+                &certificate,
+                "--tls-key",
+                &key,
+            ],
+        ]
+        .concat(),
+    );
     assert!(joined.status.success(), "{joined:?}");
     let config = format!("{home}/gateway.toml");
-    std::fs::write(&config, format!("domain = 's3.test'\n{}", std::fs::read_to_string(&config).unwrap()))
-        .unwrap();
-    assert!(wmall(&["--config", &config, "gateway", "check-config"]).status.success());
+    std::fs::write(
+        &config,
+        format!(
+            "domain = 's3.test'\n{}",
+            std::fs::read_to_string(&config).unwrap()
+        ),
+    )
+    .unwrap();
+    assert!(
+        wmall(&["--config", &config, "gateway", "check-config"])
+            .status
+            .success()
+    );
     let _edge = Beside::gateway(config.as_ref());
-    wait_for_finding(&cluster, "GATEWAY_CERTIFICATE", "edge has an HTTPS certificate that has expired");
+    wait_for_finding(
+        &cluster,
+        "GATEWAY_CERTIFICATE",
+        "edge has an HTTPS certificate that has expired",
+    );
 
     let mut curl = Command::new("curl");
-    curl.args(["-fsS", "--noproxy", "*", "--cacert", &issue("renewed.pem", 4000)]);
-    curl.args(["--connect-to", &format!("::{address}"), "https://blocks.s3.test/x"]);
-    assert_eq!(String::from_utf8_lossy(&curl.output().unwrap().stdout), "over TLS");
-    wait_until("the finding clears", LONG, || finding(&cluster, "GATEWAY_CERTIFICATE").is_none());
+    curl.args([
+        "-fsS",
+        "--noproxy",
+        "*",
+        "--cacert",
+        &issue("renewed.pem", 4000),
+    ]);
+    curl.args([
+        "--connect-to",
+        &format!("::{address}"),
+        "https://blocks.s3.test/x",
+    ]);
+    assert_eq!(
+        String::from_utf8_lossy(&curl.output().unwrap().stdout),
+        "over TLS"
+    );
+    wait_until("the finding clears", LONG, || {
+        finding(&cluster, "GATEWAY_CERTIFICATE").is_none()
+    });
 }
 
 #[test]
 fn a_full_cluster_gives_507() {
-    let (_cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x", "--disk-bytes", "256M"]);
+    let (_cluster, s3) = up(&[
+        "--metadata",
+        "1",
+        "--data",
+        "1",
+        "--scheme",
+        "1x",
+        "--disk-bytes",
+        "256M",
+    ]);
     let mut seed = 0;
     wait_until("a write is rejected", LONG, || {
         seed += 1;

@@ -15,12 +15,17 @@ fn a_bad_upload_leaves_no_object() {
     for (header, code) in [
         (("content-md5", "AAAAAAAAAAAAAAAAAAAAAA=="), "BadDigest"),
         (("x-amz-checksum-crc32c", "AAAAAA=="), "BadDigest"),
-        (("x-amz-content-sha256", &other_sha256), "XAmzContentSHA256Mismatch"),
+        (
+            ("x-amz-content-sha256", &other_sha256),
+            "XAmzContentSHA256Mismatch",
+        ),
     ] {
-        s3.send("PUT /blocks/bad", &[header], b"hello").fails(400, code);
+        s3.send("PUT /blocks/bad", &[header], b"hello")
+            .fails(400, code);
         s3.put("/blocks/kept", b"");
         let xml = b"<Delete><Object><Key>kept</Key></Object></Delete>";
-        s3.send("POST /blocks?delete", &[header], xml).fails(400, code);
+        s3.send("POST /blocks?delete", &[header], xml)
+            .fails(400, code);
     }
     let chunked = |name: &str, length: &str, body: &[u8]| {
         let headers = [
@@ -31,15 +36,33 @@ fn a_bad_upload_leaves_no_object() {
         ];
         s3.send(&format!("PUT /blocks/{name}"), &headers, body)
     };
-    chunked("good", "5", b"2\r\nhe\r\n3\r\nllo\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n").is(200);
-    chunked("bad", "5", b"5\r\nhellO\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n").fails(400, "BadDigest");
+    chunked(
+        "good",
+        "5",
+        b"2\r\nhe\r\n3\r\nllo\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n",
+    )
+    .is(200);
+    chunked(
+        "bad",
+        "5",
+        b"5\r\nhellO\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n",
+    )
+    .fails(400, "BadDigest");
     chunked("bad", "5", b"5\r\nhello\r\n0\r\n\r\n").fails(400, "InvalidRequest");
-    chunked("bad", "6", b"5\r\nhello\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n")
-        .fails(400, "IncompleteBody");
+    chunked(
+        "bad",
+        "6",
+        b"5\r\nhello\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n",
+    )
+    .fails(400, "IncompleteBody");
     chunked("bad", "5", b"7fffffff\r\nhello").fails(400, "IncompleteBody");
     // One unsigned chunk may hold the whole object. The checksum is that of 17 MiB of zeros.
-    let whole =
-        [b"1100000\r\n", &vec![0; 17 * MIB][..], b"\r\n0\r\nx-amz-checksum-crc32:j3cJCw==\r\n\r\n"].concat();
+    let whole = [
+        b"1100000\r\n",
+        &vec![0; 17 * MIB][..],
+        b"\r\n0\r\nx-amz-checksum-crc32:j3cJCw==\r\n\r\n",
+    ]
+    .concat();
     chunked("good", "17825792", &whole).is(200);
     // A signed one is rejected before its data arrives.
     let signed = [
@@ -52,15 +75,29 @@ fn a_bad_upload_leaves_no_object() {
     Reply::read(&s3.begin("PUT /blocks/bad", &[], 6 << 30)).fails(400, "EntityTooLarge");
 
     let mut cut = s3.begin("PUT /blocks/bad", &[], 9 << 20);
-    cut.write_all(&bytes(1, 8 * MIB)).and_then(|()| cut.shutdown(Shutdown::Write)).unwrap();
+    cut.write_all(&bytes(1, 8 * MIB))
+        .and_then(|()| cut.shutdown(Shutdown::Write))
+        .unwrap();
     let _ = std::io::copy(&mut cut, &mut std::io::sink());
     s3.send("PUT /blocks/bad", &[("x-pad", &"x".repeat(40_000))], b"")
         .fails(400, "RequestHeaderSectionTooLarge");
-    s3.send("PUT /blocks/bad", &[("x-amz-meta-pad", &"x".repeat(9000))], b"").fails(400, "MetadataTooLarge");
+    s3.send(
+        "PUT /blocks/bad",
+        &[("x-amz-meta-pad", &"x".repeat(9000))],
+        b"",
+    )
+    .fails(400, "MetadataTooLarge");
     let entities = br#"<!DOCTYPE d [<!ENTITY a "kept"><!ENTITY b "&a;&a;">]><Delete><Object><Key>&b;</Key></Object></Delete>"#;
-    s3.send("POST /blocks?delete", &[], entities).fails(400, "MalformedXML");
-    s3.send("POST /blocks?delete", &[], "<Delete>".repeat(100_000).as_bytes()).fails(400, "MalformedXML");
-    Reply::read(&s3.begin("POST /blocks?delete", &[], 1 << 30)).fails(400, "MaxMessageLengthExceeded");
+    s3.send("POST /blocks?delete", &[], entities)
+        .fails(400, "MalformedXML");
+    s3.send(
+        "POST /blocks?delete",
+        &[],
+        "<Delete>".repeat(100_000).as_bytes(),
+    )
+    .fails(400, "MalformedXML");
+    Reply::read(&s3.begin("POST /blocks?delete", &[], 1 << 30))
+        .fails(400, "MaxMessageLengthExceeded");
     assert_eq!(s3.call("GET /blocks").all("Key"), ["good", "kept"]);
 }
 
@@ -68,26 +105,43 @@ fn a_bad_upload_leaves_no_object() {
 fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     const BUDGET: u64 = 128 << 20;
     let (cluster, s3) = small_cluster();
-    cluster.reconfigure("gateway-1", |config| drop(config.insert("memory".into(), "128MiB".into())));
+    cluster.reconfigure("gateway-1", |config| {
+        drop(config.insert("memory".into(), "128MiB".into()))
+    });
     let content = bytes(1, 40 * MIB);
     s3.put("/blocks/large", &content);
     // More copies than fit in the budget take turns.
     let (upload, source) = (
         s3.begin_multipart("/blocks/copy"),
-        [("x-amz-copy-source", "blocks/large"), ("x-amz-copy-source-range", "bytes=0-9")],
+        [
+            ("x-amz-copy-source", "blocks/large"),
+            ("x-amz-copy-source-range", "bytes=0-9"),
+        ],
     );
-    let copies: Vec<_> =
-        (1..=12).map(|n| s3.begin(&format!("PUT {upload}&partNumber={n}"), &source, 0)).collect();
-    copies.iter().for_each(|stream| drop(Reply::read(stream).is(200)));
+    let copies: Vec<_> = (1..=12)
+        .map(|n| s3.begin(&format!("PUT {upload}&partNumber={n}"), &source, 0))
+        .collect();
+    copies
+        .iter()
+        .for_each(|stream| drop(Reply::read(stream).is(200)));
     let stalled_sender = s3.begin("PUT /blocks/slow", &[], 1000);
     // With a full read-ahead each, seven of these would use up the budget.
-    let stalled_readers: Vec<_> = (0..12).map(|_| s3.begin("GET /blocks/large", &[], 0)).collect();
-    stalled_readers.iter().for_each(|stream| assert_eq!(stream.peek(&mut [0]).unwrap(), 1));
+    let stalled_readers: Vec<_> = (0..12)
+        .map(|_| s3.begin("GET /blocks/large", &[], 0))
+        .collect();
+    stalled_readers
+        .iter()
+        .for_each(|stream| assert_eq!(stream.peek(&mut [0]).unwrap(), 1));
     let count = (wmall_runtime::files::raise_limit() / 2).min(5000);
-    let idle: Vec<_> = (0..count).map(|_| TcpStream::connect(&s3.address).unwrap()).collect();
+    let idle: Vec<_> = (0..count)
+        .map(|_| TcpStream::connect(&s3.address).unwrap())
+        .collect();
     assert!(s3.call("GET /blocks/large").is(200).body == content);
     let free = || cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes");
-    assert!(free() < BUDGET - 12 * MIB as u64, "the stalled downloads are not counted");
+    assert!(
+        free() < BUDGET - 12 * MIB as u64,
+        "the stalled downloads are not counted"
+    );
     drop((stalled_readers, idle));
     Reply::read(&stalled_sender).fails(400, "RequestTimeout");
     wait_until("all memory is returned", LONG, || free() == BUDGET);
@@ -96,30 +150,53 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
 #[test]
 fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
     let (cluster, s3) = small_cluster();
-    let settings = "memory = '128MiB'\ntrusted_proxies = ['127.0.0.1', '::1']\nlimits.anonymous.requests = 1";
-    cluster.reconfigure("gateway-1", |config| config.extend(settings.parse::<toml::Table>().unwrap()));
-    let stalled = Vec::from_iter(
-        (0..100).map(|_| s3.begin("PUT /blocks/slow", &[("x-forwarded-for", "192.0.2.7")], 16 << 20)),
-    );
-    stalled.iter().for_each(|mut stream| stream.write_all(&[0; 1000]).unwrap());
+    let settings =
+        "memory = '128MiB'\ntrusted_proxies = ['127.0.0.1', '::1']\nlimits.anonymous.requests = 1";
+    cluster.reconfigure("gateway-1", |config| {
+        config.extend(settings.parse::<toml::Table>().unwrap())
+    });
+    let stalled = Vec::from_iter((0..100).map(|_| {
+        s3.begin(
+            "PUT /blocks/slow",
+            &[("x-forwarded-for", "192.0.2.7")],
+            16 << 20,
+        )
+    }));
+    stalled
+        .iter()
+        .for_each(|mut stream| stream.write_all(&[0; 1000]).unwrap());
     let used = || (128 << 20) - cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes");
-    wait_until("each upload holds a small buffer", LONG, || used() == 100 * (64 << 10));
+    wait_until("each upload holds a small buffer", LONG, || {
+        used() == 100 * (64 << 10)
+    });
     s3.put("/blocks/fast", &bytes(1, 9 * MIB));
     drop(stalled);
     let log = || std::fs::read_to_string(cluster.folder().join("logs/gateway-1.log")).unwrap();
-    wait_until("every upload is logged", LONG, || log().matches(r#""from":"192.0.2.7""#).count() == 100);
+    wait_until("every upload is logged", LONG, || {
+        log().matches(r#""from":"192.0.2.7""#).count() == 100
+    });
     // These need more than the budget together, and take turns.
     std::thread::scope(|scope| {
         (0..30).for_each(|_| drop(scope.spawn(|| s3.put("/blocks/many", &vec![1; 5 * MIB]))))
     });
-    let status = |from| s3.anonymous().send("GET /blocks/fast", &[("x-forwarded-for", from)], b"").status;
+    let status = |from| {
+        s3.anonymous()
+            .send("GET /blocks/fast", &[("x-forwarded-for", from)], b"")
+            .status
+    };
     wait_until("an address exceeds its rate", LONG, || {
         std::thread::scope(|scope| {
-            [(); 8].map(|()| scope.spawn(|| status("192.0.2.1"))).map(|call| call.join().unwrap())
+            [(); 8]
+                .map(|()| scope.spawn(|| status("192.0.2.1")))
+                .map(|call| call.join().unwrap())
         })
         .contains(&503)
     });
-    assert_eq!(["192.0.2.2"; 4].map(status), [403; 4], "consecutive requests are only delayed");
+    assert_eq!(
+        ["192.0.2.2"; 4].map(status),
+        [403; 4],
+        "consecutive requests are only delayed"
+    );
     wait_until("the status shows the traffic", LONG, || {
         let traffic = &cluster.json(&["status"])["gateways"][0]["last_minute"];
         traffic["received_bytes"].as_u64() > Some(5 << 20) && traffic["throttled"] != 0

@@ -12,39 +12,61 @@ fn marked(seed: u64, length: usize) -> Vec<u8> {
 }
 
 fn run_as(config: &str, command: &str) -> Vec<u8> {
-    let output = wmall(&Vec::from_iter(["--config", config].into_iter().chain(command.split(' '))));
-    assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    let output = wmall(&Vec::from_iter(
+        ["--config", config].into_iter().chain(command.split(' ')),
+    ));
+    assert!(
+        output.status.success(),
+        "{command}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     output.stdout
 }
 
 fn fails_as(config: &str, command: &str) -> String {
-    wmall_fails(&Vec::from_iter(["--config", config].into_iter().chain(command.split(' ')))).stderr
+    wmall_fails(&Vec::from_iter(
+        ["--config", config].into_iter().chain(command.split(' ')),
+    ))
+    .stderr
 }
 
 #[test]
 fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let (owner, content) = (cluster.config(), marked(1, 9 * MIB));
-    let (file, small) = (cluster.write("large", &content), cluster.write("small", CANARY.as_bytes()));
+    let (file, small) = (
+        cluster.write("large", &content),
+        cluster.write("small", CANARY.as_bytes()),
+    );
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
     let cid = cluster.put(&file, &["orders/large"]);
     let again = cluster.json(&["put", &file, "orders/again"]);
-    assert_eq!((again["id"].as_str(), again["known_chunks"].as_u64()), (Some(cid.as_str()), Some(3)));
+    assert_eq!(
+        (again["id"].as_str(), again["known_chunks"].as_u64()),
+        (Some(cid.as_str()), Some(3))
+    );
     assert_eq!(cluster.json(&["ls", "orders"])[0]["size"], content.len());
     assert!(
-        run_as(&owner, "get orders/large -O - --range 4190000-4300000") == content[4_190_000..=4_300_000]
+        run_as(&owner, "get orders/large -O - --range 4190000-4300000")
+            == content[4_190_000..=4_300_000]
     );
 
     let bob = cluster.user("client", "bob", &["orders:admin"]);
-    for command in ["get orders/large -O -", &format!("put {small} orders/small")] {
+    for command in [
+        "get orders/large -O -",
+        &format!("put {small} orders/small"),
+    ] {
         assert!(fails_as(&bob, command).contains("not among its readers"));
     }
     run_as(&bob, "verify orders/large --deep");
     run_as(&bob, &format!("proof {cid} --chunk 1"));
     cluster.wipe("data-1");
-    cluster.wait_answer(&["bucket", "grades", "orders"], "the repair ends", LONG, |grades| {
-        grades["stable"] == 2
-    });
+    cluster.wait_answer(
+        &["bucket", "grades", "orders"],
+        "the repair ends",
+        LONG,
+        |grades| grades["stable"] == 2,
+    );
 
     let reader = String::from_utf8(run_as(&bob, "seal key")).unwrap();
     cluster.run(&["seal", "add", "orders", reader.trim()]);
@@ -52,12 +74,19 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     assert!(fails_as(&bob, "seal rotate orders").contains("only the owner"));
     let (before, copy) = (cluster.put(&small, &["orders/small"]), cluster.path("copy"));
     cluster.run(&["seal", "rm", "orders", reader.trim()]);
-    assert_ne!(cluster.put(&small, &["orders/small"]), before, "the key has changed");
+    assert_ne!(
+        cluster.put(&small, &["orders/small"]),
+        before,
+        "the key has changed"
+    );
     assert!(fails_as(&bob, "get orders/small -O -").contains("not among its readers"));
     assert!(run_as(&owner, &format!("get {cid} --keys-of orders -O -")) == content);
     cluster.run(&["sync", "orders/", &copy]);
     assert!(std::fs::read(format!("{copy}/large")).unwrap() == content);
-    let unchanged = [cluster.json(&["sync", "orders/", &copy]), cluster.json(&["sync", &copy, "orders/"])];
+    let unchanged = [
+        cluster.json(&["sync", "orders/", &copy]),
+        cluster.json(&["sync", &copy, "orders/"]),
+    ];
     assert!(
         unchanged.iter().all(|report| report["unchanged"] == 3),
         "files under both keys match: {unchanged:?}"
@@ -69,28 +98,56 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
     cluster.run(&["bucket", "create", "plain"]);
     cluster.put(&small, &["plain/small"]);
-    assert!(!files_with(&cluster, CANARY).is_empty(), "the search finds what is not sealed");
-    cluster.fails(&["seal", "init", "plain"]).expect(1, "not_empty");
+    assert!(
+        !files_with(&cluster, CANARY).is_empty(),
+        "the search finds what is not sealed"
+    );
+    cluster
+        .fails(&["seal", "init", "plain"])
+        .expect(1, "not_empty");
 }
 
 #[test]
 fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let (other, file) = (cluster.user("admin", "other", &[]), cluster.write("file", CANARY.as_bytes()));
+    let (other, file) = (
+        cluster.user("admin", "other", &[]),
+        cluster.write("file", CANARY.as_bytes()),
+    );
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
-    let (own, cid) = (cluster.run(&["seal", "key"]), cluster.put(&file, &["orders/file"]));
+    let (own, cid) = (
+        cluster.run(&["seal", "key"]),
+        cluster.put(&file, &["orders/file"]),
+    );
     for command in ["rm orders/file", "bucket rm orders --purge"] {
         run_as(&other, command);
     }
     wait_until("the bucket is recreated", LONG, || {
-        wmall(&["--config", &other, "bucket", "create", "orders"]).status.success()
+        wmall(&["--config", &other, "bucket", "create", "orders"])
+            .status
+            .success()
     });
-    assert!(cluster.fails(&["put", &file, "orders/file"]).stderr.contains("no longer sealed"));
-    for command in ["seal init orders", &format!("seal add orders {}", own.trim())] {
+    assert!(
+        cluster
+            .fails(&["put", &file, "orders/file"])
+            .stderr
+            .contains("no longer sealed")
+    );
+    for command in [
+        "seal init orders",
+        &format!("seal add orders {}", own.trim()),
+    ] {
         run_as(&other, command);
     }
-    assert!(cluster.fails(&["put", &file, "orders/file"]).stderr.contains("another owner"));
-    cluster.fails(&["seal", "restore", "orders"]).expect(5, "unsafe");
+    assert!(
+        cluster
+            .fails(&["put", &file, "orders/file"])
+            .stderr
+            .contains("another owner")
+    );
+    cluster
+        .fails(&["seal", "restore", "orders"])
+        .expect(5, "unsafe");
     run_as(&other, "bucket rm orders");
     run_as(&other, "bucket create orders");
     cluster.run(&["seal", "restore", "orders"]);
@@ -101,39 +158,80 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
 fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     let (cluster, s3) = small_cluster();
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
-    s3.send("PUT /orders/early", &[], CANARY.as_bytes()).fails(403, "AccessDenied");
+    s3.send("PUT /orders/early", &[], CANARY.as_bytes())
+        .fails(403, "AccessDenied");
     let identity = cluster.node_config("gateway-1").with_file_name("identity");
     cluster.run(&[
         "seal",
         "add",
         "orders",
-        cluster.run(&["seal", "key", "--identity-dir", identity.to_str().unwrap()]).trim(),
+        cluster
+            .run(&["seal", "key", "--identity-dir", identity.to_str().unwrap()])
+            .trim(),
     ]);
-    let put = || s3.send("PUT /orders/small", &[("x-amz-meta-note", CANARY)], CANARY.as_bytes());
+    let put = || {
+        s3.send(
+            "PUT /orders/small",
+            &[("x-amz-meta-note", CANARY)],
+            CANARY.as_bytes(),
+        )
+    };
     wait_until("the gateway has the key", LONG, || put().status == 200);
-    let (etag, read) = (put().header("etag").to_string(), s3.call("GET /orders/small").is(200));
+    let (etag, read) = (
+        put().header("etag").to_string(),
+        s3.call("GET /orders/small").is(200),
+    );
     assert_eq!(
-        (read.text().as_str(), read.header("x-amz-meta-note"), read.header("etag")),
+        (
+            read.text().as_str(),
+            read.header("x-amz-meta-note"),
+            read.header("etag")
+        ),
         (CANARY, CANARY, etag.as_str())
     );
 
-    let (parts, upload) = ([marked(1, 5 * MIB), marked(2, 70_000)], s3.begin_multipart("/orders/large"));
+    let (parts, upload) = (
+        [marked(1, 5 * MIB), marked(2, 70_000)],
+        s3.begin_multipart("/orders/large"),
+    );
     let send = |(part, number): (&Vec<u8>, u8)| {
-        s3.put(&format!("{upload}&partNumber={number}"), part).is(200).header("etag").to_string()
+        s3.put(&format!("{upload}&partNumber={number}"), part)
+            .is(200)
+            .header("etag")
+            .to_string()
     };
-    s3.complete(&upload, &Vec::from_iter(parts.iter().zip(1..).map(send))).is(200);
+    s3.complete(&upload, &Vec::from_iter(parts.iter().zip(1..).map(send)))
+        .is(200);
     let whole = parts.concat();
     cluster.assert_content("orders/large", &whole);
-    let range = s3.send("GET /orders/large", &[("range", "bytes=4190000-4200000")], b"").is(206);
+    let range = s3
+        .send(
+            "GET /orders/large",
+            &[("range", "bytes=4190000-4200000")],
+            b"",
+        )
+        .is(206);
     assert!(range.body == whole[4_190_000..=4_200_000]);
     let listed = s3.call("GET /orders?list-type=2").is(200);
-    assert_eq!(listed.all("Size"), [whole.len(), CANARY.len()].map(|size| size.to_string()));
+    assert_eq!(
+        listed.all("Size"),
+        [whole.len(), CANARY.len()].map(|size| size.to_string())
+    );
     assert!(listed.all("ETag")[1].contains(etag.trim_matches('"')));
-    S3::of(&cluster, "gateway-2").call("GET /orders/small").fails(403, "AccessDenied");
-    assert_eq!(files_with(&cluster, &format!("{CANARY}|{}", etag.trim_matches('"'))), [""; 0]);
+    S3::of(&cluster, "gateway-2")
+        .call("GET /orders/small")
+        .fails(403, "AccessDenied");
+    assert_eq!(
+        files_with(&cluster, &format!("{CANARY}|{}", etag.trim_matches('"'))),
+        [""; 0]
+    );
 
-    for (from, to) in [("/orders/large", "/blocks/copy"), ("/blocks/copy", "/orders/copy")] {
-        s3.send(&format!("PUT {to}"), &[("x-amz-copy-source", from)], b"").is(200);
+    for (from, to) in [
+        ("/orders/large", "/blocks/copy"),
+        ("/blocks/copy", "/orders/copy"),
+    ] {
+        s3.send(&format!("PUT {to}"), &[("x-amz-copy-source", from)], b"")
+            .is(200);
         assert!(s3.call(&format!("GET {to}")).is(200).body == whole);
     }
 
@@ -143,7 +241,10 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     assert_eq!(s3.call("GET /orders/new").is(200).text(), "new");
     cluster.run(&["seal", "reencrypt", "orders"]);
     let read = s3.call("GET /orders/small").is(200);
-    assert_eq!([read.header("x-amz-meta-note"), read.header("etag")], [CANARY, &etag]);
+    assert_eq!(
+        [read.header("x-amz-meta-note"), read.header("etag")],
+        [CANARY, &etag]
+    );
 
     // An import needs no key, and gives existing content another name.
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -160,7 +261,12 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
             .await
             .unwrap();
     });
-    assert!(cluster.fails(&["get", "orders/swapped", "-O", "-"]).stderr.contains("swapped or spliced"));
+    assert!(
+        cluster
+            .fails(&["get", "orders/swapped", "-O", "-"])
+            .stderr
+            .contains("swapped or spliced")
+    );
     s3.call("GET /orders/swapped").is(500);
 }
 
@@ -168,14 +274,24 @@ fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &
     std::fs::rename(format!("{copy}/large"), format!("{copy}/.large.wmall-part")).unwrap();
     let reads = data_calls(cluster, "read_piece");
     cluster.run(&["sync", "orders/", copy, "--include", "large"]);
-    assert!(data_calls(cluster, "read_piece") - reads < 3, "the three chunks were downloaded again");
+    assert!(
+        data_calls(cluster, "read_piece") - reads < 3,
+        "the three chunks were downloaded again"
+    );
 
     let counts = |options: &[&str]| {
         let shown = cluster.json_any(&[&["seal", "reencrypt", "orders"], options].concat());
-        let earlier =
-            shown["keys"].as_object().unwrap().iter().filter(|(id, _)| shown["current_key"] != **id);
-        ["objects", "removed_versions"]
-            .map(|count| earlier.clone().map(|(_, key)| key[count].as_u64().unwrap()).sum::<u64>())
+        let earlier = shown["keys"]
+            .as_object()
+            .unwrap()
+            .iter()
+            .filter(|(id, _)| shown["current_key"] != **id);
+        ["objects", "removed_versions"].map(|count| {
+            earlier
+                .clone()
+                .map(|(_, key)| key[count].as_u64().unwrap())
+                .sum::<u64>()
+        })
     };
     assert_eq!(counts(&["--dry-run"]), [2, 1]);
     assert_eq!(counts(&[]), [0, 3]);
@@ -198,8 +314,14 @@ fn no_command_loses_the_keys_of_a_recreated_bucket() {
     create();
     cluster.run(&["seal", "rotate", "orders"]);
     run_as(&bob, &format!("put {file} orders/old"));
-    let cid = cluster.json(&["ls", "orders"])[0]["file"].as_str().unwrap().to_string();
-    cluster.put(&cluster.write("sealed", &run_as(&bob, &format!("get {cid} -O -"))), &[]);
+    let cid = cluster.json(&["ls", "orders"])[0]["file"]
+        .as_str()
+        .unwrap()
+        .to_string();
+    cluster.put(
+        &cluster.write("sealed", &run_as(&bob, &format!("get {cid} -O -"))),
+        &[],
+    );
     cluster.run(&["rm", "orders/old", "--purge"]);
     cluster.run(&["bucket", "rm", "orders"]);
     create();
@@ -215,6 +337,9 @@ fn no_command_loses_the_keys_of_a_recreated_bucket() {
     });
     cluster.run(&["seal", "restore", "orders", "--from", &earlier.unwrap()]);
     for source in ["orders/new", &format!("{cid} --keys-of orders")] {
-        assert_eq!(run_as(&cluster.config(), &format!("get {source} -O -")), b"precious");
+        assert_eq!(
+            run_as(&cluster.config(), &format!("get {source} -O -")),
+            b"precious"
+        );
     }
 }

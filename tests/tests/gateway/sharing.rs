@@ -7,25 +7,31 @@ use super::{LONG, MIB, small_cluster, up};
 #[test]
 fn a_right_covers_only_its_prefix_and_its_permissions() {
     let (cluster, admin) = small_cluster();
-    let cid = admin.put("/blocks/other/secret", b"secret").header("x-wmall-cid").to_string();
+    let cid = admin
+        .put("/blocks/other/secret", b"secret")
+        .header("x-wmall-cid")
+        .to_string();
     cluster.run(&[
-        "bucket", "rights", "set", "blocks", "--user", "shop", "--prefix", "shop/", "read", "list", "write",
+        "bucket", "rights", "set", "blocks", "--user", "shop", "--prefix", "shop/", "read", "list",
+        "write",
     ]);
     let shop = admin.with_new_key(&cluster, &["--user", "shop"]);
     let content = bytes(1, 6 * MIB);
     let upload = shop.begin_multipart("/blocks/shop/a");
-    let etags = Vec::from_iter(
-        content
-            .chunks(5 * MIB)
-            .zip(1..)
-            .map(|(part, n)| shop.put(&format!("{upload}&partNumber={n}"), part).header("etag").to_string()),
-    );
+    let etags = Vec::from_iter(content.chunks(5 * MIB).zip(1..).map(|(part, n)| {
+        shop.put(&format!("{upload}&partNumber={n}"), part)
+            .header("etag")
+            .to_string()
+    }));
     assert_eq!(
         shop.complete(&upload, &etags).is(200).all("Location"),
         [format!("http://{}/blocks/shop/a", shop.address)]
     );
     assert!(shop.call("GET /blocks/shop/a?partNumber=2").is(206).body == content[5 * MIB..]);
-    assert_eq!(shop.call("GET /blocks?prefix=shop%2F").all("Key"), ["shop/a"]);
+    assert_eq!(
+        shop.call("GET /blocks?prefix=shop%2F").all("Key"),
+        ["shop/a"]
+    );
     for request in [
         "GET /blocks/other/secret",
         "GET /blocks/other/secret?tagging",
@@ -41,8 +47,12 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
     ] {
         shop.call(request).fails(403, "AccessDenied");
     }
-    shop.send("PUT /blocks/shop/b", &[("x-amz-copy-source", "blocks/other/secret")], b"")
-        .fails(403, "AccessDenied");
+    shop.send(
+        "PUT /blocks/shop/b",
+        &[("x-amz-copy-source", "blocks/other/secret")],
+        b"",
+    )
+    .fails(403, "AccessDenied");
     let reader = admin.with_new_key(&cluster, &["--user", "shop", "--scope", "blocks:read"]);
     reader.call("HEAD /blocks/shop/a").is(200);
     reader.call("PUT /blocks/shop/b").fails(403, "AccessDenied");
@@ -54,33 +64,55 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
     shop.call("HEAD /blocks/shop/a").is(200);
     cluster.run(&["node", "revoke", "shop"]);
     shop.call("HEAD /blocks/shop/a").is(403);
-    admin.call("GET /blocks?policy").fails(404, "NoSuchBucketPolicy");
+    admin
+        .call("GET /blocks?policy")
+        .fails(404, "NoSuchBucketPolicy");
 }
 
 #[test]
 fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
     let (cluster, admin) = up(&["--metadata", "1", "--data", "4"]);
-    cluster.run(&["pool", "create", "standard-ia", "--scheme", "rs:2+2", "--pgs", "8"]);
+    cluster.run(&[
+        "pool",
+        "create",
+        "standard-ia",
+        "--scheme",
+        "rs:2+2",
+        "--pgs",
+        "8",
+    ]);
     let names = Vec::from_iter((0..12).map(|n| format!("/blocks/public/{n}")));
-    names.iter().for_each(|name| drop(admin.put(name, name.as_bytes())));
+    names
+        .iter()
+        .for_each(|name| drop(admin.put(name, name.as_bytes())));
     admin.put("/blocks/private", b"");
     let rule = "<LifecycleConfiguration><Rule><Filter><Prefix>public/</Prefix></Filter><Status>Enabled</Status>\
                 <Transition><Days>0</Days><StorageClass>STANDARD_IA</StorageClass></Transition></Rule></LifecycleConfiguration>";
     admin
-        .send("PUT /blocks?lifecycle", &[], rule.replace("STANDARD_IA", "GLACIER").as_bytes())
+        .send(
+            "PUT /blocks?lifecycle",
+            &[],
+            rule.replace("STANDARD_IA", "GLACIER").as_bytes(),
+        )
         .fails(400, "InvalidStorageClass");
-    admin.send("PUT /blocks?lifecycle", &[], rule.as_bytes()).is(200);
+    admin
+        .send("PUT /blocks?lifecycle", &[], rule.as_bytes())
+        .is(200);
     wait_until("the objects have moved", LONG, || {
         admin.call("GET /blocks").all("StorageClass")[1..] == ["STANDARD_IA"; 12]
     });
-    cluster.run(&["bucket", "rights", "set", "blocks", "--anyone", "--prefix", "public/", "read"]);
+    cluster.run(&[
+        "bucket", "rights", "set", "blocks", "--anyone", "--prefix", "public/", "read",
+    ]);
     assert!(cluster.run(&["bucket", "ls"]).contains("partly"));
     let cors = "<CORSConfiguration><CORSRule><AllowedOrigin>https://*.example</AllowedOrigin>\
                 <AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
     admin.send("PUT /blocks?cors", &[], cors.as_bytes()).is(200);
     cluster.devnet("kill", "data-1", &[]);
     let anyone = admin.anonymous();
-    names.iter().for_each(|name| assert_eq!(&anyone.call(&format!("GET {name}")).is(200).text(), name));
+    names
+        .iter()
+        .for_each(|name| assert_eq!(&anyone.call(&format!("GET {name}")).is(200).text(), name));
     for request in [
         "GET /blocks/private",
         "GET /blocks/public/",
@@ -97,9 +129,15 @@ fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
     ] {
         let reply = anyone.send(
             "OPTIONS /blocks/x",
-            &[("origin", origin), ("access-control-request-method", method)],
+            &[
+                ("origin", origin),
+                ("access-control-request-method", method),
+            ],
             b"",
         );
-        assert_eq!(reply.is(status).header("access-control-allow-origin") == origin, status == 200);
+        assert_eq!(
+            reply.is(status).header("access-control-allow-origin") == origin,
+            status == 200
+        );
     }
 }

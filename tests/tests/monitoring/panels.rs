@@ -4,39 +4,67 @@ use super::*;
 
 fn panels_of(dashboard: &str) -> Vec<Value> {
     let text = std::fs::read_to_string(rules().join(format!("../grafana/{dashboard}"))).unwrap();
-    serde_json::from_str::<Value>(&text).unwrap()["panels"].as_array().unwrap().clone()
+    serde_json::from_str::<Value>(&text).unwrap()["panels"]
+        .as_array()
+        .unwrap()
+        .clone()
 }
 
 /// Returns the panels of all dashboards.
 pub(super) fn panels() -> Vec<Value> {
     let files = files_below(&rules().join("../grafana"));
-    files.iter().flat_map(|file| panels_of(file.file_name().unwrap().to_str().unwrap())).collect()
+    files
+        .iter()
+        .flat_map(|file| panels_of(file.file_name().unwrap().to_str().unwrap()))
+        .collect()
 }
 
 /// Returns a panel's queries, with the variables filled in for the test cluster.
 pub(super) fn expressions(panel: &Value) -> Vec<String> {
     let fill = |target: &Value| {
         let expression = target["expr"].as_str().unwrap();
-        expression.replace("$cluster", "test").replace("$instance", ".*").replace("$__rate_interval", "1m")
+        expression
+            .replace("$cluster", "test")
+            .replace("$instance", ".*")
+            .replace("$__rate_interval", "1m")
     };
-    panel["targets"].as_array().unwrap().iter().map(fill).collect()
+    panel["targets"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(fill)
+        .collect()
 }
 
 #[test]
 fn stat_panels_show_the_present_and_treat_no_data_as_a_fault() {
-    for panel in panels().iter().filter(|panel| panel["type"] != "timeseries") {
+    for panel in panels()
+        .iter()
+        .filter(|panel| panel["type"] != "timeseries")
+    {
         let (title, defaults) = (&panel["title"], &panel["fieldConfig"]["defaults"]);
         assert!(
-            panel["targets"].as_array().unwrap().iter().all(|target| target["instant"] == true),
+            panel["targets"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|target| target["instant"] == true),
             "{title}"
         );
         if panel["type"] == "table" {
             assert_eq!(panel["targets"][0]["format"], "table", "{title}");
             continue;
         }
-        assert!(defaults["thresholds"]["steps"].is_array(), "{title} has Grafana's default of red from 80");
+        assert!(
+            defaults["thresholds"]["steps"].is_array(),
+            "{title} has Grafana's default of red from 80"
+        );
         let mapping = &defaults["mappings"][0]["options"];
-        assert_eq!([&mapping["match"], &mapping["result"]["color"]], ["null", "red"], "{title}");
+        assert_eq!(
+            [&mapping["match"], &mapping["result"]["color"]],
+            ["null", "red"],
+            "{title}"
+        );
     }
 }
 
@@ -50,9 +78,18 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
     wait_until("the leader is scraped", LONG, || files() == 1);
     cluster.devnet("kill", &cluster.leader(), &[]);
     wait_until("the next leader is scraped", LONG, || files() == 2);
-    let of_cluster = [panels_of("wmall-cluster.json"), panels_of("wmall-durability.json")].concat();
+    let of_cluster = [
+        panels_of("wmall-cluster.json"),
+        panels_of("wmall-durability.json"),
+    ]
+    .concat();
     for panel in &of_cluster {
-        for (target, expression) in panel["targets"].as_array().unwrap().iter().zip(expressions(panel)) {
+        for (target, expression) in panel["targets"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .zip(expressions(panel))
+        {
             for series in prometheus.series(&expression, 3600) {
                 let labels = series["metric"].as_object().unwrap();
                 assert!(
@@ -63,14 +100,33 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
             }
         }
     }
-    let table = expressions(of_cluster.iter().find(|panel| panel["type"] == "table").unwrap()).remove(0);
+    let table = expressions(
+        of_cluster
+            .iter()
+            .find(|panel| panel["type"] == "table")
+            .unwrap(),
+    )
+    .remove(0);
     let findings = || -> Vec<Value> {
-        prometheus.series(&table, 0).iter().map(|row| row["metric"]["code"].clone()).collect()
+        prometheus
+            .series(&table, 0)
+            .iter()
+            .map(|row| row["metric"]["code"].clone())
+            .collect()
     };
-    wait_until("the table lists the silent member", LONG, || findings().contains(&"MEMBERS_SILENT".into()));
+    wait_until("the table lists the silent member", LONG, || {
+        findings().contains(&"MEMBERS_SILENT".into())
+    });
 
-    cluster.nodes().iter().for_each(|node| cluster.devnet("stop", node, &[]));
-    for expression in panels().iter().filter(|panel| panel["type"] == "stat").flat_map(expressions) {
+    cluster
+        .nodes()
+        .iter()
+        .for_each(|node| cluster.devnet("stop", node, &[]));
+    for expression in panels()
+        .iter()
+        .filter(|panel| panel["type"] == "stat")
+        .flat_map(expressions)
+    {
         wait_until(&format!("{expression} has no data"), LONG, || {
             prometheus.series(&expression, 0).is_empty()
         });

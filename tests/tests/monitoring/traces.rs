@@ -8,7 +8,10 @@ use super::*;
 /// Returns whether there is a complete trace of a put: through the metadata leader and down to the disks of
 /// all three replicas, with no span missing in between.
 fn has_whole_put(all: &[Span]) -> bool {
-    let Some(first) = all.iter().find(|span| span.name == "put" && span.parent.is_empty()) else {
+    let Some(first) = all
+        .iter()
+        .find(|span| span.name == "put" && span.parent.is_empty())
+    else {
         return false;
     };
     let spans = || all.iter().filter(|span| span.trace == first.trace);
@@ -31,7 +34,11 @@ fn secrets(folder: &Path) -> Vec<String> {
         let text = std::fs::read_to_string(&path).unwrap();
         let found = match serde_json::from_str::<Value>(&text) {
             Ok(format) => vec![format["signing_key"].as_str().unwrap().to_string()],
-            Err(_) => text.lines().filter(|line| !line.starts_with("---")).map(String::from).collect(),
+            Err(_) => text
+                .lines()
+                .filter(|line| !line.starts_with("---"))
+                .map(String::from)
+                .collect(),
         };
         all.extend(found.into_iter().filter(|secret| secret.len() >= 32));
     }
@@ -43,24 +50,47 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
     let bundle = cluster.path("bundle.tar");
     cluster.run(&["support", "bundle", &bundle]);
     let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
-    let link = cluster.json(&["dashboard"])[0].as_str().unwrap().to_string();
+    let link = cluster.json(&["dashboard"])[0]
+        .as_str()
+        .unwrap()
+        .to_string();
     let mut all = vec![
-        ("the dashboard".to_string(), Reader::sign_in(&link).page("/nodes/data-1")),
+        (
+            "the dashboard".to_string(),
+            Reader::sign_in(&link).page("/nodes/data-1"),
+        ),
         ("the bundle".to_string(), read(Path::new(&bundle))),
         ("traces".into(), format!("{:?}", collector.spans())),
         ("the audit log".into(), cluster.run(&["audit"])),
         ("the status".into(), cluster.run(&["-o", "json", "status"])),
-        ("tokens".into(), cluster.run(&["-o", "json", "node", "token", "ls"])),
+        (
+            "tokens".into(),
+            cluster.run(&["-o", "json", "node", "token", "ls"]),
+        ),
     ];
     for node in cluster.nodes() {
-        all.push((format!("metrics of {node}"), http_get(&cluster.ops(&node), "/metrics").unwrap()));
+        all.push((
+            format!("metrics of {node}"),
+            http_get(&cluster.ops(&node), "/metrics").unwrap(),
+        ));
         let config = cluster.node_config(&node).display().to_string();
         let shown = Command::new(wmall_tests::binary())
-            .args(["--config", &config, wmall_tests::role_of(&node), "show-config"])
+            .args([
+                "--config",
+                &config,
+                wmall_tests::role_of(&node),
+                "show-config",
+            ])
             .output()
             .unwrap();
-        assert_eq!(wmall_tests::wmall(&["--config", &config, "config", "show", "--origin"]), shown);
-        all.push((format!("settings of {node}"), String::from_utf8_lossy(&shown.stdout).into_owned()));
+        assert_eq!(
+            wmall_tests::wmall(&["--config", &config, "config", "show", "--origin"]),
+            shown
+        );
+        all.push((
+            format!("settings of {node}"),
+            String::from_utf8_lossy(&shown.stdout).into_owned(),
+        ));
     }
     for path in files_below(&cluster.folder().join("logs")) {
         all.push((path.display().to_string(), read(&path)));
@@ -69,7 +99,10 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
         let line = std::fs::read(entry.unwrap().path().join("cmdline")).ok()?;
         Some(String::from_utf8_lossy(&line).into_owned())
     });
-    all.push(("the list of processes".into(), processes.collect::<Vec<_>>().join("\n")));
+    all.push((
+        "the list of processes".into(),
+        processes.collect::<Vec<_>>().join("\n"),
+    ));
     all
 }
 
@@ -79,45 +112,101 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     let collector = Collector::start();
     let variables = [
         ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
-        ("OTEL_EXPORTER_OTLP_HEADERS", "authorization=planted-in-the-environment"),
+        (
+            "OTEL_EXPORTER_OTLP_HEADERS",
+            "authorization=planted-in-the-environment",
+        ),
         ("OTEL_BSP_SCHEDULE_DELAY", "200"),
     ];
-    let cluster = Cluster::up_in(&variables, &["--metadata", "1", "--data", "3", "--validators", "4"]);
-    let (config, file) = (cluster.config(), cluster.write("traced", &wmall_tests::bytes(1, 100_000)));
+    let cluster = Cluster::up_in(
+        &variables,
+        &["--metadata", "1", "--data", "3", "--validators", "4"],
+    );
+    let (config, file) = (
+        cluster.config(),
+        cluster.write("traced", &wmall_tests::bytes(1, 100_000)),
+    );
     let put = |endpoint: &str| {
         let mut command = Command::new(wmall_tests::binary());
         command.args(["--config", &config, "put", "--ack", "all", &file]);
-        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint).output().unwrap()
+        command
+            .env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint)
+            .output()
+            .unwrap()
     };
     assert!(put(collector.address()).status.success());
-    wait_until("the trace is whole", LONG, || has_whole_put(&collector.spans()));
-    for (name, value) in [("OTEL_TRACES_SAMPLER", "always_off"), ("OTEL_SDK_DISABLED", "true")] {
+    wait_until("the trace is whole", LONG, || {
+        has_whole_put(&collector.spans())
+    });
+    for (name, value) in [
+        ("OTEL_TRACES_SAMPLER", "always_off"),
+        ("OTEL_SDK_DISABLED", "true"),
+    ] {
         let mut command = Command::new(wmall_tests::binary());
-        command.args(["--config", &config, "capacity"]).envs(variables).env(name, value);
+        command
+            .args(["--config", &config, "capacity"])
+            .envs(variables)
+            .env(name, value);
         assert!(command.output().unwrap().status.success());
-        assert!(collector.spans().iter().all(|span| span.name != "capacity"), "{name}");
+        assert!(
+            collector.spans().iter().all(|span| span.name != "capacity"),
+            "{name}"
+        );
     }
     let mut secrets = secrets(&cluster.folder());
-    assert!(secrets.len() > 15, "keys of nodes, of disks, of validators and of users: {}", secrets.len());
-    let token = cluster.run(&["node", "token", "create", "--role", "client", "--name", "alice"]);
-    secrets.extend([token.trim().to_string(), "planted-in-the-environment".into()]);
+    assert!(
+        secrets.len() > 15,
+        "keys of nodes, of disks, of validators and of users: {}",
+        secrets.len()
+    );
+    let token = cluster.run(&[
+        "node", "token", "create", "--role", "client", "--name", "alice",
+    ]);
+    secrets.extend([
+        token.trim().to_string(),
+        "planted-in-the-environment".into(),
+    ]);
     for (place, text) in told(&cluster, &collector) {
         if place == "the bundle" {
-            let parts = ["/log.txt", "\n  repair, for", "\n  heartbeats, for", "\n  consensus, for"];
+            let parts = [
+                "/log.txt",
+                "\n  repair, for",
+                "\n  heartbeats, for",
+                "\n  consensus, for",
+            ];
             let found = parts.map(|part| text.matches(part).count());
-            assert_eq!(found, [8, 1, 3, 4], "a bundle has the log and the tasks of each process");
+            assert_eq!(
+                found,
+                [8, 1, 3, 4],
+                "a bundle has the log and the tasks of each process"
+            );
         }
         assert!(!text.is_empty(), "{place} is empty");
         for secret in &secrets {
-            assert!(!text.contains(secret.as_str()), "{place} has the secret {secret}");
+            assert!(
+                !text.contains(secret.as_str()),
+                "{place} has the secret {secret}"
+            );
         }
     }
     // A running node can switch to another collector, which also receives the spans of its background tasks.
     let second = Collector::start();
-    cluster.run(&["node", "set", "metadata-1", &format!("traces.collector={}", second.address())]);
-    let is_there = |name: &str| second.spans().iter().any(|s| s.process == "metadata-1" && s.name == name);
+    cluster.run(&[
+        "node",
+        "set",
+        "metadata-1",
+        &format!("traces.collector={}", second.address()),
+    ]);
+    let is_there = |name: &str| {
+        second
+            .spans()
+            .iter()
+            .any(|s| s.process == "metadata-1" && s.name == name)
+    };
     wait_until("a challenge is traced", LONG, || is_there("challenge"));
-    cluster.fails(&["node", "set", "metadata-1", "traces.share=2"]).expect(1, "bad_request");
+    cluster
+        .fails(&["node", "set", "metadata-1", "traces.share=2"])
+        .expect(1, "bad_request");
     cluster.run(&[
         "node",
         "set",
@@ -127,11 +216,18 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     ]);
     wmall_tests::chain::ChainUsers::of(&cluster).act();
     let is_archiving = |span: &Span| span.process == "validator-1" && span.name == "archive";
-    wait_until("archiving is traced", LONG, || second.spans().iter().any(is_archiving));
+    wait_until("archiving is traced", LONG, || {
+        second.spans().iter().any(is_archiving)
+    });
     assert!(
-        cluster.fails(&["node", "set", "validator-1", "listen=x"]).stderr.contains("restart the process")
+        cluster
+            .fails(&["node", "set", "validator-1", "listen=x"])
+            .stderr
+            .contains("restart the process")
     );
-    cluster.fails(&["node", "set", "validator-9", "log=info"]).expect(1, "not_found");
+    cluster
+        .fails(&["node", "set", "validator-9", "log=info"])
+        .expect(1, "not_found");
     // The request ID in an error appears in the log of the node that rejected it, and the JSON log matches
     // its schema.
     cluster.reconfigure("metadata-1", |config| {
@@ -140,20 +236,34 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         log.insert("filter".into(), "info,wmall_transport=debug".into());
     });
     let refused = cluster.fails(&["-o", "json", "get", "nowhere/nothing"]);
-    let request = serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
+    let request =
+        serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
     let lines = || -> Vec<Value> {
         let text = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
-        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+        text.lines()
+            .filter_map(|line| serde_json::from_str(line).ok())
+            .collect()
     };
     let names = |line: &Value| !request.is_null() && line["request"] == request;
-    wait_until("the log has the request", LONG, || lines().iter().any(names));
-    lines().iter().for_each(|line| wmall_tests::schemas::check(&["log"], line));
+    wait_until("the log has the request", LONG, || {
+        lines().iter().any(names)
+    });
+    lines()
+        .iter()
+        .for_each(|line| wmall_tests::schemas::check(&["log"], line));
     // An unreachable collector does not block commands.
-    assert!(put(&format!("http://{}", wmall_runtime::ports::free().unwrap())).status.success());
+    assert!(
+        put(&format!("http://{}", wmall_runtime::ports::free().unwrap()))
+            .status
+            .success()
+    );
     // Nor does one that accepts the nodes' connections and never responds.
     let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let setting = format!("traces.collector=http://{}", mute.local_addr().unwrap());
-    cluster.nodes().iter().for_each(|node| drop(cluster.run(&["node", "set", node, &setting])));
+    cluster
+        .nodes()
+        .iter()
+        .for_each(|node| drop(cluster.run(&["node", "set", node, &setting])));
     assert!((0..5).all(|_| put(collector.address()).status.success()));
     metrics_can_be_closed_by_tls_and_a_token(&cluster);
 }
@@ -165,19 +275,49 @@ fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
     let certificate = cluster.write("ops.pem", certified.cert.pem().as_bytes());
     cluster.reconfigure("data-1", |config| {
         let ops = wmall_tests::section(config, "ops");
-        ops.insert("token".into(), cluster.write("ops.token", TOKEN.as_bytes()).into());
-        let (tls, key) = (wmall_tests::section(ops, "tls"), certified.signing_key.serialize_pem());
+        ops.insert(
+            "token".into(),
+            cluster.write("ops.token", TOKEN.as_bytes()).into(),
+        );
+        let (tls, key) = (
+            wmall_tests::section(ops, "tls"),
+            certified.signing_key.serialize_pem(),
+        );
         tls.insert("certificate".into(), certificate.as_str().into());
-        tls.insert("key".into(), cluster.write("ops.key", key.as_bytes()).into());
+        tls.insert(
+            "key".into(),
+            cluster.write("ops.key", key.as_bytes()).into(),
+        );
     });
     let code = |path: &str, token: &str| {
         let mut curl = Command::new("curl");
-        curl.args(["-sg", "--noproxy", "*", "-m", "20", "-o", "/dev/null", "-w", "%{http_code}"]);
-        curl.args(["--cacert", &certificate, "--oauth2-bearer", token, &format!("https://{address}{path}")]);
+        curl.args([
+            "-sg",
+            "--noproxy",
+            "*",
+            "-m",
+            "20",
+            "-o",
+            "/dev/null",
+            "-w",
+            "%{http_code}",
+        ]);
+        curl.args([
+            "--cacert",
+            &certificate,
+            "--oauth2-bearer",
+            token,
+            &format!("https://{address}{path}"),
+        ]);
         String::from_utf8(curl.output().unwrap().stdout).unwrap()
     };
-    wait_until("the token opens the metrics", LONG, || code("/metrics", TOKEN) == "200");
-    assert_eq!(["/metrics", "/healthz", "/livez"].map(|path| code(path, "another")), ["401", "401", "200"]);
+    wait_until("the token opens the metrics", LONG, || {
+        code("/metrics", TOKEN) == "200"
+    });
+    assert_eq!(
+        ["/metrics", "/healthz", "/livez"].map(|path| code(path, "another")),
+        ["401", "401", "200"]
+    );
     let bundle = cluster.path("second.tar");
     cluster.run(&["support", "bundle", &bundle]);
     assert!(!String::from_utf8_lossy(&std::fs::read(bundle).unwrap()).contains(TOKEN));

@@ -21,13 +21,27 @@ struct Release {
     options: &'static [&'static str],
 }
 
-const RELEASE_0_2_0: Release = Release { commit: V0_2_0, protocol: 3, programs: &["v0_2_0"], options: &[] };
-const LAST: Release = Release { commit: V0_3_0, protocol: 4, programs: &["v0_2_0", "v0_3_0"], options: &["--explorer"] };
+const RELEASE_0_2_0: Release = Release {
+    commit: V0_2_0,
+    protocol: 3,
+    programs: &["v0_2_0"],
+    options: &[],
+};
+const LAST: Release = Release {
+    commit: V0_3_0,
+    protocol: 4,
+    programs: &["v0_2_0", "v0_3_0"],
+    options: &["--explorer"],
+};
 
 fn succeeds(command: &mut Command) {
     let output = command.output().unwrap();
     let text = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&text));
+    assert!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&text)
+    );
 }
 
 impl Release {
@@ -39,7 +53,13 @@ impl Release {
         let directory = tempfile::tempdir().unwrap();
         for program in self.programs {
             let script = release_file(program).join("program.sh");
-            succeeds(Command::new(script).arg(wmall).arg(cluster.folder()).arg(name).current_dir(&directory));
+            succeeds(
+                Command::new(script)
+                    .arg(wmall)
+                    .arg(cluster.folder())
+                    .arg(name)
+                    .current_dir(&directory),
+            );
         }
     }
 
@@ -57,20 +77,34 @@ impl Release {
     /// Asserts that the cluster and the chain run the newest rules, and then uses all four clients
     /// of the release.
     fn run_real_clients(&self, cluster: &Cluster) {
-        let Some(built) = built_release(self.commit) else { return };
-        assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], wmall_proto::release::LEVELS.len());
+        let Some(built) = built_release(self.commit) else {
+            return;
+        };
+        assert_eq!(
+            cluster.json(&["upgrade", "status"])["feature_level"],
+            wmall_proto::release::LEVELS.len()
+        );
         wait_for_protocol(cluster, NEWEST_PROTOCOL);
 
         self.run_scripts(cluster, &built.join("wmall"), "released");
         for program in self.programs {
-            succeeds(Command::new(built.join(program)).arg(cluster.folder()).arg("released"));
+            succeeds(
+                Command::new(built.join(program))
+                    .arg(cluster.folder())
+                    .arg("released"),
+            );
         }
-        self.run_python_and_typescript(&Installed::from_source(cluster, &built.join("source")), "released");
+        self.run_python_and_typescript(
+            &Installed::from_source(cluster, &built.join("source")),
+            "released",
+        );
         both_releases_share_private_data(cluster, &built);
     }
 
     fn run_real_clients_across_an_upgrade(&self) {
-        let Some(built) = built_release(self.commit) else { return };
+        let Some(built) = built_release(self.commit) else {
+            return;
+        };
         let cluster = &self.start_cluster(&built.join("wmall"));
         self.run_scripts(cluster, &built.join("wmall"), "before");
 
@@ -99,7 +133,10 @@ fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
     cluster.write("file", b"shared");
     cluster.run(&words("bucket create both --sealed"));
     let mut shell = Command::new("bash");
-    shell.args(["-exc", script]).current_dir(cluster.path("")).env("WMALL_CONFIG", cluster.config());
+    shell
+        .args(["-exc", script])
+        .current_dir(cluster.path(""))
+        .env("WMALL_CONFIG", cluster.config());
     succeeds(shell.env("OLD", release.join("wmall")).env("NEW", binary()));
 }
 
@@ -140,9 +177,12 @@ fn soak_clients_of_0_2_0_work_on_a_new_and_an_upgraded_chain() {
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
-    let Some(release) = built_release(V0_2_0) else { return };
-    let cluster =
-        &Cluster::up_with(&words("--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0"));
+    let Some(release) = built_release(V0_2_0) else {
+        return;
+    };
+    let cluster = &Cluster::up_with(&words(
+        "--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0",
+    ));
     cluster.devnet("stop", "validator-4", &[]);
     succeeds(
         Command::new(release.join("wmall"))

@@ -9,12 +9,17 @@ use crate::chain::till::{Connector, card};
 fn read_attributes_and_complete_the_upload(cluster: &Cluster) {
     let s3 = S3::of(cluster, "gateway-1");
     let page = s3.call("GET /web/page").is(200);
-    let headers = ["content-type", "cache-control", "x-amz-meta-height"].map(|name| page.header(name));
+    let headers =
+        ["content-type", "cache-control", "x-amz-meta-height"].map(|name| page.header(name));
     assert_eq!(headers, ["text/csv", "max-age=60", "17"]);
     assert_eq!(page.body, numbers(3000));
 
     let upload = format!("/web/parts?uploadId={}", saved_text(cluster, "upload.id"));
-    s3.complete(&upload, &s3.call(&format!("GET {upload}")).is(200).all("ETag")).is(200);
+    s3.complete(
+        &upload,
+        &s3.call(&format!("GET {upload}")).is(200).all("ETag"),
+    )
+    .is(200);
     let whole = s3.call("GET /web/parts").is(200);
     assert_eq!(whole.header("content-type"), "text/plain");
     assert_eq!(whole.body, numbers(3000));
@@ -23,30 +28,54 @@ fn read_attributes_and_complete_the_upload(cluster: &Cluster) {
 fn read_and_extend_private_data(cluster: &Cluster) {
     cluster.run(&["seal", "rotate", "sealed"]);
     cluster.put(&saved(cluster, "content"), &["sealed/new"]);
-    for (name, last) in [("sealed/first", 100), ("sealed/订单", 200), ("sealed/new", 3000)] {
+    for (name, last) in [
+        ("sealed/first", 100),
+        ("sealed/订单", 200),
+        ("sealed/new", 3000),
+    ] {
         cluster.assert_content(name, &numbers(last));
     }
 
     let bank = saved(cluster, "bank.key");
     let genesis = cluster.path("net/genesis");
     for command in [
-        format!("private get invoices {} --key {bank}", saved_text(cluster, "record.id")),
-        format!("private verify {} --genesis {genesis}", saved(cluster, "disclosure")),
+        format!(
+            "private get invoices {} --key {bank}",
+            saved_text(cluster, "record.id")
+        ),
+        format!(
+            "private verify {} --genesis {genesis}",
+            saved(cluster, "disclosure")
+        ),
     ] {
         let out = cluster.path("record");
         cluster.run(&words(&format!("{command} -O {out}")));
         assert_eq!(fs::read(&out).unwrap(), numbers(300));
         fs::remove_file(out).unwrap();
     }
-    assert_says(&cluster.run(&["hidden", "balance", "--key", &bank]), "12.50");
-    cluster.run(&["--timeout", "120s", "hidden", "unshield", "--amount", "10", "--key", &bank]);
+    assert_says(
+        &cluster.run(&["hidden", "balance", "--key", &bank]),
+        "12.50",
+    );
+    cluster.run(&[
+        "--timeout",
+        "120s",
+        "hidden",
+        "unshield",
+        "--amount",
+        "10",
+        "--key",
+        &bank,
+    ]);
 }
 
 /// The wiped validator has to decrypt the archive that the release wrote.
 fn rebuild_and_extend_the_channel(cluster: &Cluster) {
     let config = cluster.path("net/channels/channel-1.toml");
     let channel = |command: &str| {
-        let output = wmall(&words(&format!("--config {config} --timeout 120s -o json {command}")));
+        let output = wmall(&words(&format!(
+            "--config {config} --timeout 120s -o json {command}"
+        )));
         serde_json::from_slice(&output.stdout).unwrap_or(Value::Null)
     };
     cluster.devnet("kill", "channel-1-validator-1", &[]);
@@ -56,15 +85,20 @@ fn rebuild_and_extend_the_channel(cluster: &Cluster) {
         log.contains("replayed blocks from the archive")
     });
     let bank = saved(cluster, "bank.key");
-    channel(&format!("chain transfer {} 1 --key {bank}", saved_text(cluster, "payee.account")));
+    channel(&format!(
+        "chain transfer {} 1 --key {bank}",
+        saved_text(cluster, "payee.account")
+    ));
     wait_until("the transfer is final", LONG, || {
         channel(&format!("chain account {bank}"))["holdings"][0]["balance"] == 3 * 7 - 1
     });
 }
 
 fn unlock_the_keystore(cluster: &Cluster) {
-    let key =
-        wmall_chain_api::KeyFile::unseal(saved(cluster, "wallet.keystore").as_ref(), "fixture passphrase");
+    let key = wmall_chain_api::KeyFile::unseal(
+        saved(cluster, "wallet.keystore").as_ref(),
+        "fixture passphrase",
+    );
     let account = cluster.json(&["chain", "account", &key.unwrap().account().address()]);
     assert_eq!(account["holdings"][0]["balance"], 4321);
 }
@@ -73,7 +107,9 @@ fn drain_the_connector_queue(cluster: &Cluster) {
     let shop = User::of_devnet(cluster, "merchant-1");
     assert_eq!(card(cluster, &shop, "7"), (0, 0));
     let _connector = Connector::start(cluster, &shop);
-    wait_until("both queued sales are recorded", LONG, || card(cluster, &shop, "7") == (5 + 3, 0));
+    wait_until("both queued sales are recorded", LONG, || {
+        card(cluster, &shop, "7") == (5 + 3, 0)
+    });
 }
 
 pub(super) fn read_and_extend(cluster: &Cluster) {

@@ -46,11 +46,24 @@ impl Context<'_, '_> {
     }
 
     /// Creates an asset with a supply of zero. Returns `None` if no asset ids are left.
-    pub fn create_asset(&mut self, name: String, decimals: u8, issuer: AccountId) -> Option<AssetId> {
+    pub fn create_asset(
+        &mut self,
+        name: String,
+        decimals: u8,
+        issuer: AccountId,
+    ) -> Option<AssetId> {
         self.charge(STEP_WORK).then_some(())?;
         let next: u32 = self.state.read(&keys::asset_count()).unwrap_or(0);
         self.state.write(keys::asset_count(), &next.checked_add(1)?);
-        self.state.write(keys::asset(AssetId(next)), &Asset { name, decimals, issuer, supply: 0 });
+        self.state.write(
+            keys::asset(AssetId(next)),
+            &Asset {
+                name,
+                decimals,
+                issuer,
+                supply: 0,
+            },
+        );
         Some(AssetId(next))
     }
 
@@ -65,13 +78,27 @@ impl Context<'_, '_> {
     pub fn issue(&mut self, to: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
         let supply = self.of_issuer(asset)?.supply.saturating_add(units);
         self.check_account(to)?;
-        if self.state.get(&ASSET_TERMS, &asset).and_then(|terms| terms.cap).is_some_and(|cap| supply > cap) {
+        if self
+            .state
+            .get(&ASSET_TERMS, &asset)
+            .and_then(|terms| terms.cap)
+            .is_some_and(|cap| supply > cap)
+        {
             return Err(Fault::AboveCap.into());
         }
-        accrual::before_move(self.state, (self.protocol, self.time), (None, Some(to)), (asset, units));
+        accrual::before_move(
+            self.state,
+            (self.protocol, self.time),
+            (None, Some(to)),
+            (asset, units),
+        );
         money::change_supply(self.state, asset, |supply| supply.checked_add(units))?;
         money::give(self.state, (to, to), (asset, units), Some(&self.id))?;
-        self.record(&LedgerEvent::Issue { asset, to: *to, units });
+        self.record(&LedgerEvent::Issue {
+            asset,
+            to: *to,
+            units,
+        });
         Ok(())
     }
 
@@ -106,7 +133,12 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless this module has called [`Self::allow_reclaim`] for the asset, or is `reserve`
     /// and issues it.
-    pub fn reclaim(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+    pub fn reclaim(
+        &mut self,
+        from: &AccountId,
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
         if self.protocol >= 4 && self.module == RESERVE_MODULE {
             self.of_issuer(asset)?;
         } else {
@@ -116,11 +148,20 @@ impl Context<'_, '_> {
     }
 
     fn destroy(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        accrual::before_move(self.state, (self.protocol, self.time), (Some(from), None), (asset, units));
+        accrual::before_move(
+            self.state,
+            (self.protocol, self.time),
+            (Some(from), None),
+            (asset, units),
+        );
         let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;
-        self.record(&LedgerEvent::Burn { asset, from: *from, units });
+        self.record(&LedgerEvent::Burn {
+            asset,
+            from: *from,
+            units,
+        });
         Ok(())
     }
 
@@ -135,7 +176,9 @@ impl Context<'_, '_> {
         let known = self.of_issuer(asset)?;
         let is_new = known.supply == 0 || matches!(self.authority, Authority::Genesis);
         let binds_holders = terms.cap.is_some() || terms.freezable;
-        self.step(|this| this.state.get(&ASSET_TERMS, &asset).is_none() && (is_new || !binds_holders))?;
+        self.step(|this| {
+            this.state.get(&ASSET_TERMS, &asset).is_none() && (is_new || !binds_holders)
+        })?;
         if !is_symbol(&terms.symbol) {
             return Err(Fault::BadSymbol.into());
         }
@@ -158,7 +201,8 @@ impl Context<'_, '_> {
     pub fn set_issuer(&mut self, asset: AssetId, issuer: AccountId) -> Result<(), MoneyError> {
         let known = self.of_issuer(asset)?;
         self.check_account(&issuer)?;
-        self.state.write(keys::asset(asset), &Asset { issuer, ..known });
+        self.state
+            .write(keys::asset(asset), &Asset { issuer, ..known });
         Ok(())
     }
 
@@ -186,22 +230,40 @@ impl Context<'_, '_> {
 
     /// Returns an asset, if the module acts for its issuer.
     pub(super) fn of_issuer(&mut self, asset: AssetId) -> Result<Asset, MoneyError> {
-        let known: Asset = self.state.read(&keys::asset(asset)).ok_or(MoneyError::UnknownAsset(asset))?;
+        let known: Asset = self
+            .state
+            .read(&keys::asset(asset))
+            .ok_or(MoneyError::UnknownAsset(asset))?;
         self.step(|this| this.acts_for(&known.issuer))?;
         Ok(known)
     }
 
     fn is_freezable(&self, asset: AssetId) -> bool {
-        self.protocol >= 2 && self.state.get(&ASSET_TERMS, &asset).is_some_and(|terms| terms.freezable)
+        self.protocol >= 2
+            && self
+                .state
+                .get(&ASSET_TERMS, &asset)
+                .is_some_and(|terms| terms.freezable)
     }
 
-    pub(super) fn check_not_frozen(&self, account: &AccountId, asset: AssetId) -> Result<(), Fault> {
+    pub(super) fn check_not_frozen(
+        &self,
+        account: &AccountId,
+        asset: AssetId,
+    ) -> Result<(), Fault> {
         if self.is_suspended(account) {
             return Err(Fault::Suspended);
         }
-        let is_frozen =
-            self.is_freezable(asset) && self.state.get(&FROZEN, &(asset, account.prefix())).is_some();
-        if is_frozen { Err(Fault::Frozen) } else { Ok(()) }
+        let is_frozen = self.is_freezable(asset)
+            && self
+                .state
+                .get(&FROZEN, &(asset, account.prefix()))
+                .is_some();
+        if is_frozen {
+            Err(Fault::Frozen)
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks that an id can be an account. A module that will pay the account later should check this first.
@@ -210,7 +272,11 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::ReservedAccount`] if the id lies in the key range of a table.
     pub fn check_account(&self, id: &AccountId) -> Result<(), Fault> {
-        if self.protocol >= 2 && keys::is_reserved(id) { Err(Fault::ReservedAccount) } else { Ok(()) }
+        if self.protocol >= 2 && keys::is_reserved(id) {
+            Err(Fault::ReservedAccount)
+        } else {
+            Ok(())
+        }
     }
 
     /// Moves units. The caller has checked that it may debit `from`.
@@ -236,7 +302,12 @@ impl Context<'_, '_> {
         let taken = money::take(self.state, (&from, &to), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::give(self.state, (&to, &from), (asset, units), Some(&self.id))?;
-        self.record(&LedgerEvent::Transfer { asset, from, to, units });
+        self.record(&LedgerEvent::Transfer {
+            asset,
+            from,
+            to,
+            units,
+        });
         Ok(())
     }
 }

@@ -40,7 +40,8 @@ impl Context<'_, '_> {
     /// [`SeatsError::Due`] if a change of the validators is pending.
     pub fn upgrade(&mut self) -> Result<(), SeatsError> {
         self.change_seats(self.seats().keys)?;
-        self.state.put(&NEXT_PROTOCOL, &(), &self.protocol.saturating_add(1));
+        self.state
+            .put(&NEXT_PROTOCOL, &(), &self.protocol.saturating_add(1));
         Ok(())
     }
 
@@ -53,8 +54,10 @@ impl Context<'_, '_> {
         self.govern().map_err(|fault| fault.to_string())?;
         // From protocol 4, the chain's own parameters can be named too, so that two decisions do not undo each other.
         if self.protocol >= 4 {
-            let pending =
-                self.state.read(&keys::next_parameters()).unwrap_or_else(|| Parameters::of(self.state));
+            let pending = self
+                .state
+                .read(&keys::next_parameters())
+                .unwrap_or_else(|| Parameters::of(self.state));
             if let Some(next) = pending.with_all(&changes) {
                 return self.change_parameters(&next).map_err(|why| why.to_string());
             }
@@ -86,7 +89,12 @@ impl Context<'_, '_> {
     /// # Errors
     ///
     /// As [`Self::transfer`].
-    pub fn spend_fees(&mut self, to: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+    pub fn spend_fees(
+        &mut self,
+        to: &AccountId,
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
         self.govern()?;
         self.move_units((fee_pot(), *to), asset, units)
     }
@@ -111,7 +119,11 @@ impl Context<'_, '_> {
     pub fn change_seats(&mut self, keys: Vec<PublicKey>) -> Result<(), SeatsError> {
         let _ = self.govern();
         let mut seats = self.seats();
-        self.explained(seats.ask(NextSeats { asked: self.sequence, keys, rejoined: Vec::new() }))?;
+        self.explained(seats.ask(NextSeats {
+            asked: self.sequence,
+            keys,
+            rejoined: Vec::new(),
+        }))?;
         self.state.write(keys::seats(), &seats);
         Ok(())
     }
@@ -127,7 +139,11 @@ impl Context<'_, '_> {
         let _ = self.govern();
         let mut seats = self.seats();
         let keys = seats.keys.clone();
-        seats.ask(NextSeats { asked: self.sequence, keys, rejoined: vec![(key, nonce)] })?;
+        seats.ask(NextSeats {
+            asked: self.sequence,
+            keys,
+            rejoined: vec![(key, nonce)],
+        })?;
         seats.rejoin(self.time)?;
         self.state.write(keys::seats(), &seats);
         Ok(())
@@ -166,7 +182,8 @@ impl Context<'_, '_> {
         keys: Vec<PublicKey>,
         threshold: u8,
     ) -> Result<(), BadKeys> {
-        self.step(|this| this.module == EQUITY_MODULE).map_err(|_| BadKeys)?;
+        self.step(|this| this.module == EQUITY_MODULE)
+            .map_err(|_| BadKeys)?;
         let id = pot(self.module, name);
         let mut account = match self.state.read(&keys::account(&id)) {
             Some(known) => known,
@@ -205,8 +222,11 @@ impl Context<'_, '_> {
     ///
     /// Returns [`BadKeys`] unless the module is `recovery`.
     pub fn replace_key(&mut self, id: &AccountId, key: PublicKey) -> Result<(), BadKeys> {
-        self.step(|this| this.module == RECOVERY_MODULE).map_err(|_| BadKeys)?;
-        let mut account = self.account(id).map_or_else(|| Account::shared(*id, vec![key], 1), Ok)?;
+        self.step(|this| this.module == RECOVERY_MODULE)
+            .map_err(|_| BadKeys)?;
+        let mut account = self
+            .account(id)
+            .map_or_else(|| Account::shared(*id, vec![key], 1), Ok)?;
         account.set_keys(vec![key], 1)?;
         self.state.write(keys::account(id), &account);
         self.set_suspended(id, false).map_err(|_| BadKeys)

@@ -24,7 +24,11 @@ impl Context<'_, '_> {
 
     /// Charges `limit`, and runs `guest` with that much work. Returns its result and the work that it used, or `None` if
     /// a limit was exceeded. Some of its writes may then be missing, so the caller must fail unless it only reads.
-    pub fn prepaid<T>(&mut self, limit: u64, guest: impl FnOnce(&mut Self) -> T) -> Option<(T, u64)> {
+    pub fn prepaid<T>(
+        &mut self,
+        limit: u64,
+        guest: impl FnOnce(&mut Self) -> T,
+    ) -> Option<(T, u64)> {
         self.charge(limit).then_some(())?;
         let paid = self.work.take();
         let max_work = replace(&mut self.max_work, limit);

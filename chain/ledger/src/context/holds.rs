@@ -23,16 +23,40 @@ impl Context<'_, '_> {
         self.charge(2 * STEP_WORK);
         self.check_account(&terms.payee)?;
         self.transfer((&terms.payer, &held()), terms.asset, terms.units)?;
-        let id = self.state.get(&LAST_HOLD, &()).unwrap_or(0).saturating_add(1);
+        let id = self
+            .state
+            .get(&LAST_HOLD, &())
+            .unwrap_or(0)
+            .saturating_add(1);
         let expiry = self
-            .enqueue(Priority::User, None, Time(terms.until_ms), Body { module: 0, payload: encode(&id) })
+            .enqueue(
+                Priority::User,
+                None,
+                Time(terms.until_ms),
+                Body {
+                    module: 0,
+                    payload: encode(&id),
+                },
+            )
             .0;
         if !self.pots.contains(&terms.payee) {
             self.appoint(terms.payee);
         }
         self.state.put(&LAST_HOLD, &(), &id);
-        self.state.put(&HOLDS, &Position(id.into()), &Hold { module: self.module, terms, expiry });
-        self.record(&LedgerEvent::Hold { hold: id, state: HoldState::Placed, terms });
+        self.state.put(
+            &HOLDS,
+            &Position(id.into()),
+            &Hold {
+                module: self.module,
+                terms,
+                expiry,
+            },
+        );
+        self.record(&LedgerEvent::Hold {
+            hold: id,
+            state: HoldState::Placed,
+            terms,
+        });
         Ok(id)
     }
 
@@ -71,10 +95,19 @@ impl Context<'_, '_> {
     pub fn capture_part(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
         self.step(|this| this.protocol >= 3)?;
         let mut hold = self.own_hold(id)?;
-        let HoldTerms { payer, payee, asset, units: has, .. } = hold.terms;
+        let HoldTerms {
+            payer,
+            payee,
+            asset,
+            units: has,
+            ..
+        } = hold.terms;
         self.check_not_frozen(&payer, asset)?;
-        hold.terms.units =
-            has.checked_sub(units).ok_or(MoneyError::TooLittle { asset, has, wanted: units })?;
+        hold.terms.units = has.checked_sub(units).ok_or(MoneyError::TooLittle {
+            asset,
+            has,
+            wanted: units,
+        })?;
         self.state.put(&HOLDS, &Position(id.into()), &hold);
         self.move_units((held(), payee), asset, units)
     }
@@ -90,24 +123,46 @@ impl Context<'_, '_> {
 
     /// Runs the ledger's scheduled action for a hold.
     pub(crate) fn expire(&mut self, id: u64) -> Result<(), MoneyError> {
-        let hold = self.get(&HOLDS, &Position(id.into())).ok_or(Fault::UnknownHold)?;
+        let hold = self
+            .get(&HOLDS, &Position(id.into()))
+            .ok_or(Fault::UnknownHold)?;
         self.close_hold((id, hold), HoldState::Expired, 0)
     }
 
-    fn close_hold(&mut self, (id, hold): (u64, Hold), state: HoldState, paid: u64) -> Result<(), MoneyError> {
-        self.charge(3 * STEP_WORK).then_some(()).ok_or(Fault::OutOfWork)?;
-        let HoldTerms { payer, payee, asset, units, .. } = hold.terms;
+    fn close_hold(
+        &mut self,
+        (id, hold): (u64, Hold),
+        state: HoldState,
+        paid: u64,
+    ) -> Result<(), MoneyError> {
+        self.charge(3 * STEP_WORK)
+            .then_some(())
+            .ok_or(Fault::OutOfWork)?;
+        let HoldTerms {
+            payer,
+            payee,
+            asset,
+            units,
+            ..
+        } = hold.terms;
         let rest = self.explained(units.checked_sub(paid).ok_or(MoneyError::TooLittle {
             asset,
             has: units,
             wanted: paid,
         }))?;
-        for (to, units) in [(payee, paid), (payer, rest)].into_iter().filter(|(_, units)| *units > 0) {
+        for (to, units) in [(payee, paid), (payer, rest)]
+            .into_iter()
+            .filter(|(_, units)| *units > 0)
+        {
             self.move_units((held(), to), asset, units)?;
         }
         due::cancel(self.state, Priority::User, 0, Position(hold.expiry));
         self.state.remove(HOLDS.key(&Position(id.into())));
-        self.record(&LedgerEvent::Hold { hold: id, state, terms: hold.terms });
+        self.record(&LedgerEvent::Hold {
+            hold: id,
+            state,
+            terms: hold.terms,
+        });
         Ok(())
     }
 }

@@ -16,10 +16,20 @@ impl Context<'_, '_> {
     /// [`Fault::Forbidden`] if there is a stream, the asset has a supply, or the module does not act for its issuer.
     pub fn open_stream(&mut self, asset: AssetId, idle: &[AccountId]) -> Result<(), MoneyError> {
         let supply = self.of_issuer(asset)?.supply;
-        self.step(|this| this.protocol >= 3 && supply == 0 && this.state.get(&STREAM, &()).is_none())?;
+        self.step(|this| {
+            this.protocol >= 3 && supply == 0 && this.state.get(&STREAM, &()).is_none()
+        })?;
         let (module, idle) = (self.module, idle.iter().map(AccountId::prefix).collect());
-        let stream =
-            Stream { module, asset, idle, earning: 0, index: 0, pending: 0, from_ms: 0, until_ms: 0 };
+        let stream = Stream {
+            module,
+            asset,
+            idle,
+            earning: 0,
+            index: 0,
+            pending: 0,
+            from_ms: 0,
+            until_ms: 0,
+        };
         self.state.put(&STREAM, &(), &stream);
         Ok(())
     }
@@ -51,7 +61,8 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::fund_stream`], and if the account is idle.
     pub fn take_accrued(&mut self, account: &AccountId) -> Result<u64, Fault> {
-        let stream = self.stream(|this, stream| stream.module == this.module && !stream.is_idle(account))?;
+        let stream =
+            self.stream(|this, stream| stream.module == this.module && !stream.is_idle(account))?;
         let mut share = stream.share(self.state, account);
         let units = share.take();
         self.state.put(&SHARES, &account.prefix(), &share);
@@ -64,12 +75,20 @@ impl Context<'_, '_> {
     /// # Errors
     ///
     /// [`Fault::Forbidden`] unless `pot` is idle and belongs to the module, and `owner` is not idle.
-    pub fn set_deposited(&mut self, pot: &AccountId, owner: &AccountId, units: u64) -> Result<(), Fault> {
+    pub fn set_deposited(
+        &mut self,
+        pot: &AccountId,
+        owner: &AccountId,
+        units: u64,
+    ) -> Result<(), Fault> {
         let mut stream = self.stream(|this, stream| {
             this.pots.contains(pot) && stream.is_idle(pot) && !stream.is_idle(owner)
         })?;
         let mut share = stream.share(self.state, owner);
-        stream.earning = stream.earning.saturating_sub(share.deposited).saturating_add(units);
+        stream.earning = stream
+            .earning
+            .saturating_sub(share.deposited)
+            .saturating_add(units);
         share.deposited = units;
         self.state.put(&SHARES, &owner.prefix(), &share);
         self.state.put(&STREAM, &(), &stream);
@@ -83,7 +102,9 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::fund_stream`].
     pub fn set_idle(&mut self, account: &AccountId) -> Result<(), Fault> {
-        let asset = self.stream(|this, stream| stream.module == this.module)?.asset;
+        let asset = self
+            .stream(|this, stream| stream.module == this.module)?
+            .asset;
         crate::accrual::exclude(self.state, self.time, account, asset);
         Ok(())
     }

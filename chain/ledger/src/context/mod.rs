@@ -166,7 +166,9 @@ impl<'a> Call<'a> {
             Some(Fault::OutOfWork)
         };
         Ran {
-            result: fault.map_or(done, |fault| Err(fault as u16)).map(|()| context.events),
+            result: fault
+                .map_or(done, |fault| Err(fault as u16))
+                .map(|()| context.events),
             reason: fault.map(|fault| fault.to_string()).or(context.reason),
             details: context.details.filter(|_| fault.is_none()),
             work: context.work.get().min(max_work),
@@ -177,10 +179,17 @@ impl<'a> Call<'a> {
 
 /// Returns the account if the transaction's signers are authorized for it. An unused account is created if
 /// one of the signers is the key that its id is derived from.
-pub(crate) fn signed_for(state: &Overlay<'_>, transaction: &Transaction, id: &AccountId) -> Option<Account> {
+pub(crate) fn signed_for(
+    state: &Overlay<'_>,
+    transaction: &Transaction,
+    id: &AccountId,
+) -> Option<Account> {
     match state.read::<Account>(&keys::account(id)) {
         Some(known) => (known.id() == id && known.allows(transaction.signers())).then_some(known),
-        None => transaction.signers().find(|key| AccountId::of(key) == *id).map(|key| Account::new(*key)),
+        None => transaction
+            .signers()
+            .find(|key| AccountId::of(key) == *id)
+            .map(|key| Account::new(*key)),
     }
 }
 
@@ -222,12 +231,18 @@ impl Context<'_, '_> {
             return Err(Fault::OutOfWork);
         }
         self.has_trespassed |= self.protocol >= 2 && !may(self);
-        if self.has_trespassed { Err(Fault::Forbidden) } else { Ok(()) }
+        if self.has_trespassed {
+            Err(Fault::Forbidden)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the keys of an account have signed the transaction.
     pub fn is_signed_by(&self, account: &AccountId) -> bool {
-        let Authority::Transaction(transaction) = self.authority else { return false };
+        let Authority::Transaction(transaction) = self.authority else {
+            return false;
+        };
         self.charge(READ_WORK) && signed_for(self.state, transaction, account).is_some()
     }
 
@@ -258,7 +273,9 @@ impl Context<'_, '_> {
 
     /// Returns the account that pays the transaction's fee, if the transaction names one.
     pub fn fee_payer(&self) -> Option<AccountId> {
-        let Authority::Transaction(transaction) = self.authority else { return None };
+        let Authority::Transaction(transaction) = self.authority else {
+            return None;
+        };
         transaction.unsigned.fee_payer
     }
 
@@ -269,7 +286,8 @@ impl Context<'_, '_> {
     ///
     /// Returns the other module's result code. The transaction then fails, even if the caller ignores the error.
     pub fn call(&mut self, request: &Body) -> Result<(), u16> {
-        self.step(|this| this.serve.is_some()).map_err(|fault| fault as u16)?;
+        self.step(|this| this.serve.is_some())
+            .map_err(|fault| fault as u16)?;
         let serve = self.serve.take().ok_or(Fault::Forbidden as u16)?;
         let caller = std::mem::replace(&mut self.module, request.module);
         let pots = std::mem::take(&mut self.pots);
@@ -312,12 +330,22 @@ impl Context<'_, '_> {
     }
 
     /// Reads an entry of any module's table.
-    pub fn get<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Option<V> {
-        self.read_key(&table.key(key)).filter(|value: &V| self.charge(length(value) as u64))
+    pub fn get<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Option<V> {
+        self.read_key(&table.key(key))
+            .filter(|value: &V| self.charge(length(value) as u64))
     }
 
     /// Writes an entry of the module's own table.
-    pub fn put<K: TableKey, V: Encode + Decode<()>>(&mut self, table: &Table<K, V>, key: &K, value: &V) {
+    pub fn put<K: TableKey, V: Encode + Decode<()>>(
+        &mut self,
+        table: &Table<K, V>,
+        key: &K,
+        value: &V,
+    ) {
         if self.may_write(table.module, length(value)) {
             self.state.put(table, key, value);
         }
@@ -349,7 +377,11 @@ impl Context<'_, '_> {
     /// Emits an event under `topic`.
     pub fn emit(&mut self, topic: String, data: Vec<u8>) {
         if self.may_write(self.module, topic.len().saturating_add(data.len())) {
-            self.events.push(Event { module: self.module, topic, data });
+            self.events.push(Event {
+                module: self.module,
+                topic,
+                data,
+            });
         }
     }
 

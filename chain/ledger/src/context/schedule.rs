@@ -19,7 +19,10 @@ impl Context<'_, '_> {
                 self.state,
                 at,
                 (&self.chain, self.sender, self.id),
-                Body { module: self.module, payload },
+                Body {
+                    module: self.module,
+                    payload,
+                },
             );
         }
     }
@@ -36,19 +39,41 @@ impl Context<'_, '_> {
 
     /// Like [`Self::schedule`]. From protocol 4 on, [`Self::cancel_named`] finds the action by its time and name, so the
     /// module need not store a position. It runs after the unnamed actions of its time. Needs protocol 2.
-    pub fn schedule_named(&mut self, priority: Priority, at: Time, name: &impl Encode, payload: Vec<u8>) {
-        self.schedule_at(priority, Some(due::named(self.module, at, name)), at, payload);
+    pub fn schedule_named(
+        &mut self,
+        priority: Priority,
+        at: Time,
+        name: &impl Encode,
+        payload: Vec<u8>,
+    ) {
+        self.schedule_at(
+            priority,
+            Some(due::named(self.module, at, name)),
+            at,
+            payload,
+        );
     }
 
     /// Cancels one of the module's scheduled actions. Returns false if it has run or was cancelled already.
     pub fn cancel(&mut self, action: Position) -> bool {
-        self.charge(STEP_WORK) && due::cancel(self.state, Priority::User, self.module, action).is_some()
+        self.charge(STEP_WORK)
+            && due::cancel(self.state, Priority::User, self.module, action).is_some()
     }
 
     /// Cancels a named action, and returns its payload. One that was scheduled before protocol 4 is not found.
-    pub fn cancel_named(&mut self, priority: Priority, at: Time, name: &impl Encode) -> Option<Vec<u8>> {
+    pub fn cancel_named(
+        &mut self,
+        priority: Priority,
+        at: Time,
+        name: &impl Encode,
+    ) -> Option<Vec<u8>> {
         (self.protocol >= 4 && self.charge(STEP_WORK)).then_some(())?;
-        due::cancel(self.state, priority, self.module, due::named(self.module, at, name))
+        due::cancel(
+            self.state,
+            priority,
+            self.module,
+            due::named(self.module, at, name),
+        )
     }
 
     fn schedule_at(
@@ -61,7 +86,10 @@ impl Context<'_, '_> {
         if !self.charge(STEP_WORK.saturating_add(payload.len() as u64)) {
             return Position(0);
         }
-        let body = Body { module: self.module, payload };
+        let body = Body {
+            module: self.module,
+            payload,
+        };
         if self.protocol >= 4 {
             self.enqueue(priority, place, at, body)
         } else {
@@ -76,6 +104,11 @@ impl Context<'_, '_> {
         at: Time,
         body: Body,
     ) -> Position {
-        due::insert(self.state, priority, place, Due::new(at, self.chain, self.sender, self.id, body))
+        due::insert(
+            self.state,
+            priority,
+            place,
+            Due::new(at, self.chain, self.sender, self.id, body),
+        )
     }
 }

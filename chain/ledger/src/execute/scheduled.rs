@@ -30,20 +30,33 @@ impl Execution<'_> {
             self.schedule_migrations(state);
             self.drain(state, Priority::System, max_work / 2, &mut receipts);
             if let count @ 1.. = self.block.transactions.len() as u64 {
-                let share = WORK_PER_TRANSACTION.saturating_mul(count).saturating_add(MIN_WORK);
+                let share = WORK_PER_TRANSACTION
+                    .saturating_mul(count)
+                    .saturating_add(MIN_WORK);
                 max_work = max_work.min(self.work.saturating_add(share));
             }
         }
         self.drain(state, Priority::User, max_work, &mut receipts);
-        if self.rules.protocol >= 2 { receipts } else { Vec::new() }
+        if self.rules.protocol >= 2 {
+            receipts
+        } else {
+            Vec::new()
+        }
     }
 
     fn schedule_migrations(&self, state: &mut Overlay<'_>) {
-        let Some(from) = state.get(&UPGRADED_FROM, &()) else { return };
+        let Some(from) = state.get(&UPGRADED_FROM, &()) else {
+            return;
+        };
         state.remove(UPGRADED_FROM.key(&()));
         for body in self.runtime.migrations(from) {
-            let due =
-                Due::new(self.block.time, ChainId(Digest([0; 32])), council(), TransactionId([0; 32]), body);
+            let due = Due::new(
+                self.block.time,
+                ChainId(Digest([0; 32])),
+                council(),
+                TransactionId([0; 32]),
+                body,
+            );
             due::insert(state, Priority::System, None, due);
         }
         state.keep();
@@ -56,7 +69,11 @@ impl Execution<'_> {
         max_work: u64,
         receipts: &mut Vec<Receipt>,
     ) {
-        let max = if priority == Priority::System { DUE_AT_ONCE / 2 } else { DUE_AT_ONCE };
+        let max = if priority == Priority::System {
+            DUE_AT_ONCE / 2
+        } else {
+            DUE_AT_ONCE
+        };
         let mut cursor = Cursor::new(priority);
         while receipts.len() < max
             && self.work < max_work
@@ -80,24 +97,43 @@ impl Execution<'_> {
         let module = due.body.module;
         let height = self.block.sequence.0;
         let origin = (due.chain(), due.sender, due.by);
-        let ran =
-            self.call(
-                state,
-                (module, Authority::Schedule),
-                origin,
-                TRANSACTION_WORK,
-                |context| match decode(&due.body.payload) {
-                    Ok(hold) if module == 0 => context.expire(hold).map_err(|_| Fault::UnknownHold as u16),
-                    _ => runtime.run_due(&due.body, context),
-                },
-            );
-        let mut events =
-            vec![LedgerEvent::Scheduled { by: due.by, module, at_ms: due.at.0, height, index }.event()];
-        let code = ran.result.map(|emitted| events.extend(emitted)).err().unwrap_or(0);
+        let ran = self.call(
+            state,
+            (module, Authority::Schedule),
+            origin,
+            TRANSACTION_WORK,
+            |context| match decode(&due.body.payload) {
+                Ok(hold) if module == 0 => {
+                    context.expire(hold).map_err(|_| Fault::UnknownHold as u16)
+                }
+                _ => runtime.run_due(&due.body, context),
+            },
+        );
+        let mut events = vec![
+            LedgerEvent::Scheduled {
+                by: due.by,
+                module,
+                at_ms: due.at.0,
+                height,
+                index,
+            }
+            .event(),
+        ];
+        let code = ran
+            .result
+            .map(|emitted| events.extend(emitted))
+            .err()
+            .unwrap_or(0);
         if code != 0 {
             state.discard();
             if self.rules.protocol >= 4 {
-                FailedAction { body: due.body, code, height, time: self.block.time }.record(state);
+                FailedAction {
+                    body: due.body,
+                    code,
+                    height,
+                    time: self.block.time,
+                }
+                .record(state);
             }
         } else if self.rules.has_allowances() {
             // The sender of a system action, such as an auction, has not chosen its payees.
@@ -111,6 +147,11 @@ impl Execution<'_> {
                 allowance::refill(state, &events, &ran.appointed);
             }
         }
-        Receipt::id_of_scheduled(&events).map(|id| Receipt { id, code, fee: 0, events })
+        Receipt::id_of_scheduled(&events).map(|id| Receipt {
+            id,
+            code,
+            fee: 0,
+            events,
+        })
     }
 }

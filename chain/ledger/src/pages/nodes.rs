@@ -37,13 +37,25 @@ pub(super) struct Nodes<'a> {
 /// Returns the length of the common prefix of two keys, in bits.
 fn common(a: &Key, b: &Key) -> usize {
     let same = a.iter().zip(b).take_while(|(a, b)| a == b).count();
-    let next = a.get(same).zip(b.get(same)).map_or(0, |(a, b)| (a ^ b).leading_zeros() as usize);
+    let next = a
+        .get(same)
+        .zip(b.get(same))
+        .map_or(0, |(a, b)| (a ^ b).leading_zeros() as usize);
     same.saturating_mul(8).saturating_add(next)
 }
 
 impl<'a> Nodes<'a> {
-    pub(super) fn new(leaves: &'a [UpdatedLeaf<'a>], known: &'a [Shortcut<'a>], top: usize) -> Self {
-        Self { leaves, known, top, shortcuts: Vec::with_capacity(known.len()) }
+    pub(super) fn new(
+        leaves: &'a [UpdatedLeaf<'a>],
+        known: &'a [Shortcut<'a>],
+        top: usize,
+    ) -> Self {
+        Self {
+            leaves,
+            known,
+            top,
+            shortcuts: Vec::with_capacity(known.len()),
+        }
     }
 
     /// Returns the root over all leaves.
@@ -55,9 +67,16 @@ impl<'a> Nodes<'a> {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let (first, last) = match leaves {
             [] => return TERMINATOR,
-            [UpdatedLeaf { leaf: (key, value), .. }] => {
+            [
+                UpdatedLeaf {
+                    leaf: (key, value), ..
+                },
+            ] => {
                 let value_hash = Hasher::hash_value(value);
-                return Hasher::hash_leaf(&LeafData { key_path: **key, value_hash });
+                return Hasher::hash_leaf(&LeafData {
+                    key_path: **key,
+                    value_hash,
+                });
             }
             [first, .., last] => (first.leaf.0, last.leaf.0),
         };
@@ -65,7 +84,8 @@ impl<'a> Nodes<'a> {
         if end.saturating_sub(depth) < LONG && depth != self.top.saturating_add(QUARTER) {
             return self.join((depth, end), range);
         }
-        let is_known = |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
+        let is_known =
+            |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
         let node = match self.known.iter().find(is_known) {
             Some(known) if leaves.iter().all(|leaf| !leaf.is_new) => {
                 self.keep_below(depth, range.clone());
@@ -73,28 +93,53 @@ impl<'a> Nodes<'a> {
             }
             _ => self.join((depth, end), range.clone()),
         };
-        self.shortcuts.push((range.start as u8, Shortcut { first, leaves: leaves.len(), depth, node }));
+        self.shortcuts.push((
+            range.start as u8,
+            Shortcut {
+                first,
+                leaves: leaves.len(),
+                depth,
+                node,
+            },
+        ));
         node
     }
 
     /// Carries over the cached nodes inside an unchanged subtree.
     fn keep_below(&mut self, depth: usize, range: Range<usize>) {
         for known in self.known.iter().filter(|known| known.depth > depth) {
-            let is_first = |at: &usize| self.leaves.get(*at).is_some_and(|own| own.leaf.0 == known.first);
-            self.shortcuts.extend(range.clone().find(is_first).map(|at| (at as u8, *known)));
+            let is_first = |at: &usize| {
+                self.leaves
+                    .get(*at)
+                    .is_some_and(|own| own.leaf.0 == known.first)
+            };
+            self.shortcuts
+                .extend(range.clone().find(is_first).map(|at| (at as u8, *known)));
         }
     }
 
     /// Returns the node at `depth` above leaves whose keys share their first `end` bits.
     fn join(&mut self, (depth, end): (usize, usize), range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
-        let Some(UpdatedLeaf { leaf: (first, _), .. }) = leaves.first() else { return TERMINATOR };
+        let Some(UpdatedLeaf {
+            leaf: (first, _), ..
+        }) = leaves.first()
+        else {
+            return TERMINATOR;
+        };
         let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
         let (middle, next) = (range.start.saturating_add(zeros), end.saturating_add(1));
-        let (left, right) = (self.above(next, range.start..middle), self.above(next, middle..range.end));
+        let (left, right) = (
+            self.above(next, range.start..middle),
+            self.above(next, middle..range.end),
+        );
         let node = Hasher::hash_internal(&InternalData { left, right });
         (depth..end).rev().fold(node, |node, at| {
-            let (left, right) = if bit(first, at) { (TERMINATOR, node) } else { (node, TERMINATOR) };
+            let (left, right) = if bit(first, at) {
+                (TERMINATOR, node)
+            } else {
+                (node, TERMINATOR)
+            };
             Hasher::hash_internal(&InternalData { left, right })
         })
     }

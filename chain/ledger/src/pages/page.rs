@@ -26,7 +26,10 @@ pub(super) struct ChildSummary {
 }
 
 impl ChildSummary {
-    pub(super) const NOTHING: Self = Self { node: TERMINATOR, leaves: 0 };
+    pub(super) const NOTHING: Self = Self {
+        node: TERMINATOR,
+        leaves: 0,
+    };
 }
 
 /// A key and its value, borrowed from the page.
@@ -81,7 +84,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a count, then that many items.
-    fn each<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, Malformed>) -> Result<Vec<T>, Malformed> {
+    fn each<T>(
+        &mut self,
+        one: impl Fn(&mut Self) -> Result<T, Malformed>,
+    ) -> Result<Vec<T>, Malformed> {
         let count = self.number()?;
         // Each item has at least 32 bytes, which bounds the allocation if the count is corrupt.
         let mut all = Vec::with_capacity((count as usize).min(self.0.len() / 32));
@@ -93,9 +99,15 @@ impl<'a> Reader<'a> {
 
     fn shortcut(&mut self, leaves: &[Leaf<'a>]) -> Result<Shortcut<'a>, Malformed> {
         let [first, count, depth] = *self.array()?;
-        let missing = || Malformed("a state page has a shortcut to a leaf that does not exist".into());
+        let missing =
+            || Malformed("a state page has a shortcut to a leaf that does not exist".into());
         let (first, _) = *leaves.get(usize::from(first)).ok_or_else(missing)?;
-        Ok(Shortcut { first, leaves: count.into(), depth: depth.into(), node: *self.array()? })
+        Ok(Shortcut {
+            first,
+            leaves: count.into(),
+            depth: depth.into(),
+            node: *self.array()?,
+        })
     }
 }
 
@@ -115,13 +127,24 @@ impl<'a> Page<'a> {
             INNER => {
                 let mut below = [ChildSummary::NOTHING; FANOUT];
                 for below in &mut below {
-                    *below = ChildSummary { node: *reader.array()?, leaves: reader.number()? };
+                    *below = ChildSummary {
+                        node: *reader.array()?,
+                        leaves: reader.number()?,
+                    };
                 }
                 Self::Inner(below)
             }
-            kind => return Err(Malformed(format!("a state page has the unknown kind {kind}"))),
+            kind => {
+                return Err(Malformed(format!(
+                    "a state page has the unknown kind {kind}"
+                )));
+            }
         };
-        if reader.0.is_empty() { Ok(page) } else { Err(Malformed("a state page has trailing bytes".into())) }
+        if reader.0.is_empty() {
+            Ok(page)
+        } else {
+            Err(Malformed("a state page has trailing bytes".into()))
+        }
     }
 }
 
@@ -130,10 +153,23 @@ pub(super) fn write_leaves<'a>(
     leaves: impl ExactSizeIterator<Item = Leaf<'a>> + Clone,
     shortcuts: &[(u8, Shortcut<'_>)],
 ) -> Vec<u8> {
-    let values = leaves.clone().fold(0usize, |sum, (_, value)| sum.saturating_add(value.len()));
-    let around = leaves.len().saturating_add(shortcuts.len()).saturating_mul(40).saturating_add(20);
+    let values = leaves
+        .clone()
+        .fold(0usize, |sum, (_, value)| sum.saturating_add(value.len()));
+    let around = leaves
+        .len()
+        .saturating_add(shortcuts.len())
+        .saturating_mul(40)
+        .saturating_add(20);
     let mut page = Vec::with_capacity(values.saturating_add(around));
-    page.extend(if shortcuts.is_empty() { LEAVES } else { SHORTCUTS }.to_le_bytes());
+    page.extend(
+        if shortcuts.is_empty() {
+            LEAVES
+        } else {
+            SHORTCUTS
+        }
+        .to_le_bytes(),
+    );
     page.extend((leaves.len() as u64).to_le_bytes());
     for (key, value) in leaves {
         page.extend_from_slice(key);

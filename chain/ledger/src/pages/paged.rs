@@ -28,13 +28,20 @@ impl State for PagedState<'_> {
                     id = id.child(half);
                 }
                 Page::Leaves(leaves, _) => {
-                    return Ok(leaves.iter().find(|leaf| leaf.0 == key).map(|(_, value)| value.to_vec()));
+                    return Ok(leaves
+                        .iter()
+                        .find(|leaf| leaf.0 == key)
+                        .map(|(_, value)| value.to_vec()));
                 }
             }
         }
     }
 
-    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+    fn entries(
+        &self,
+        keys: RangeInclusive<Key>,
+        max: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         self.range(keys, max)
     }
 }
@@ -72,7 +79,8 @@ impl PagedState<'_> {
     ) -> Result<AccountProof, StateError> {
         let (first, last) = keys::range_of(account);
         let size = self.range(first..=last, max)?.len().max(1) as u64;
-        let (beside, leaves) = self.descend(from.unwrap_or(&first), KEY_BITS, |count| count > size)?;
+        let (beside, leaves) =
+            self.descend(from.unwrap_or(&first), KEY_BITS, |count| count > size)?;
         Ok(AccountProof::new(beside, leaves))
     }
 
@@ -88,7 +96,10 @@ impl PagedState<'_> {
 
     /// Descends towards a key for at most `bits` bits, while `goes_on` accepts the subtree's leaf count.
     /// Returns the siblings along the path, and the leaves of the subtree where it stopped.
-    #[expect(clippy::type_complexity, reason = "the tuple holds the two parts of a proof")]
+    #[expect(
+        clippy::type_complexity,
+        reason = "the tuple holds the two parts of a proof"
+    )]
     fn descend(
         &self,
         towards: &Key,
@@ -101,20 +112,27 @@ impl PagedState<'_> {
                 Page::Inner(below) => below,
                 Page::Leaves(leaves, _) => {
                     let leaves: Vec<_> = leaves.into_iter().map(owned).collect();
-                    let (more, left) =
-                        descend(&leaves, towards, id.bits()..bits, |l| goes_on(l.len() as u64));
+                    let (more, left) = descend(&leaves, towards, id.bits()..bits, |l| {
+                        goes_on(l.len() as u64)
+                    });
                     beside.extend(more);
                     return Ok((beside, left.to_vec()));
                 }
             };
             let mut own = below.as_slice();
             for at in nibble_bits(&id) {
-                count = own.iter().fold(0u64, |sum, below| sum.saturating_add(below.leaves));
+                count = own
+                    .iter()
+                    .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
                 if at >= bits || !goes_on(count) {
                     return Ok((beside, self.with_prefix(towards, at)?));
                 }
                 let (zeros, ones) = own.split_at(own.len() / 2);
-                let (next, other) = if bit(towards, at) { (ones, zeros) } else { (zeros, ones) };
+                let (next, other) = if bit(towards, at) {
+                    (ones, zeros)
+                } else {
+                    (zeros, ones)
+                };
                 beside.push(join(other));
                 own = next;
             }
@@ -135,11 +153,18 @@ impl PagedState<'_> {
         after: Option<AssetId>,
         most: usize,
     ) -> Result<Vec<Holding>, StateError> {
-        let after = after.map_or(keys::account(account), |asset| keys::holding(account, asset));
+        let after = after.map_or(keys::account(account), |asset| {
+            keys::holding(account, asset)
+        });
         // Read one extra entry, since the range includes `after` itself.
         let found = self.range(after..=keys::range_of(account).1, most.saturating_add(1))?;
-        let behind = found.into_iter().filter(|(key, _)| *key != after).take(most);
-        behind.map(|(_, value)| decode(&value).map_err(|e| StateError(e.to_string()))).collect()
+        let behind = found
+            .into_iter()
+            .filter(|(key, _)| *key != after)
+            .take(most);
+        behind
+            .map(|(_, value)| decode(&value).map_err(|e| StateError(e.to_string())))
+            .collect()
     }
 
     /// Returns the leaves whose keys share their first `bits` bits with `towards`.
@@ -148,7 +173,11 @@ impl PagedState<'_> {
     }
 
     /// Returns the first `most` leaves in a key range.
-    fn range(&self, range: RangeInclusive<Key>, most: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+    fn range(
+        &self,
+        range: RangeInclusive<Key>,
+        most: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut all = Vec::new();
         self.gather((PageId::ROOT, 0), (&range, most), &mut all)?;
         Ok(all)
@@ -163,13 +192,25 @@ impl PagedState<'_> {
         match Page::read(&self.page(&id, leaves)?).map_err(damaged)? {
             Page::Leaves(leaves, _) => {
                 let room = most.saturating_sub(all.len());
-                all.extend(leaves.into_iter().filter(|(key, _)| range.contains(*key)).take(room).map(owned));
+                all.extend(
+                    leaves
+                        .into_iter()
+                        .filter(|(key, _)| range.contains(*key))
+                        .take(room)
+                        .map(owned),
+                );
             }
             Page::Inner(below) => {
-                for (half, below) in (0..).zip(below.iter()).filter(|(_, below)| below.leaves > 0) {
+                for (half, below) in (0..)
+                    .zip(below.iter())
+                    .filter(|(_, below)| below.leaves > 0)
+                {
                     let child = id.child(half);
                     let keys = span(&child.prefix, child.bits());
-                    if all.len() < most && keys.start() <= range.end() && range.start() <= keys.end() {
+                    if all.len() < most
+                        && keys.start() <= range.end()
+                        && range.start() <= keys.end()
+                    {
                         self.gather((child, below.leaves), (range, most), all)?;
                     }
                 }
@@ -183,7 +224,9 @@ impl PagedState<'_> {
 fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
     let (mut first, mut last) = (*key, *key);
     for (at, (first, last)) in first.iter_mut().zip(&mut last).enumerate() {
-        let free = 255u8.checked_shr(bits.saturating_sub(at.saturating_mul(8)) as u32).unwrap_or(0);
+        let free = 255u8
+            .checked_shr(bits.saturating_sub(at.saturating_mul(8)) as u32)
+            .unwrap_or(0);
         (*first, *last) = (*first & !free, *last | free);
     }
     first..=last

@@ -34,8 +34,15 @@ impl Both {
                 None => self.plain.remove(&key),
             };
         }
-        let Updated { root, leaves, pages } = update(&self.pages, writes).unwrap();
-        assert_eq!((root, leaves), (state_root(&self.plain), self.plain.len() as u64));
+        let Updated {
+            root,
+            leaves,
+            pages,
+        } = update(&self.pages, writes).unwrap();
+        assert_eq!(
+            (root, leaves),
+            (state_root(&self.plain), self.plain.len() as u64)
+        );
         for (id, page) in pages {
             match page {
                 Some(page) => self.pages.insert(id, page),
@@ -50,7 +57,10 @@ impl Both {
         for key in keys {
             assert_eq!(state.get(&key).unwrap(), self.plain.get(&key).cloned());
             assert_eq!(state.prove_key(&key).unwrap(), prove_key(&pairs, &key));
-            assert_eq!(state.prove(&AccountId(key)).unwrap(), prove(&pairs, &AccountId(key)));
+            assert_eq!(
+                state.prove(&AccountId(key)).unwrap(),
+                prove(&pairs, &AccountId(key))
+            );
         }
     }
 }
@@ -82,8 +92,14 @@ proptest! {
 #[test]
 fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
     let mut both = Both::default();
-    let keys: Vec<Key> =
-        (0..36u8).map(|n| [&[(n % 3) << 4, n][..], &[0; 30]].concat().try_into().unwrap()).collect();
+    let keys: Vec<Key> = (0..36u8)
+        .map(|n| {
+            [&[(n % 3) << 4, n][..], &[0; 30]]
+                .concat()
+                .try_into()
+                .unwrap()
+        })
+        .collect();
     both.write(&keys.iter().map(|key| (*key, Some(vec![1]))).collect());
     let mut writes: Writes = keys[..25].iter().map(|key| (*key, None)).collect();
     writes.insert([0xff; 32], Some(vec![2]));
@@ -96,7 +112,12 @@ fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
 fn missing_page_is_an_error() {
     let mut both = Both::default();
     both.write(&(0..300).map(|seed| (key(seed), Some(vec![1; 9]))).collect());
-    let all: Vec<PageId> = both.pages.keys().copied().filter(|id| *id != PageId::ROOT).collect();
+    let all: Vec<PageId> = both
+        .pages
+        .keys()
+        .copied()
+        .filter(|id| *id != PageId::ROOT)
+        .collect();
     assert!(all.len() > 10);
     for id in all {
         let page = both.pages.remove(&id).unwrap();
@@ -112,7 +133,11 @@ fn many_changes_at_once_lead_to_the_same_root() {
     let mut both = Both::default();
     let key = |n: u32| -> Key { *blake3::hash(&n.to_le_bytes()).as_bytes() };
     both.write(&(0..5000).map(|n| (key(n), Some(vec![1; 9]))).collect());
-    both.write(&(2000..7000).map(|n| (key(n), (n % 3 > 0).then(|| vec![2; 9]))).collect());
+    both.write(
+        &(2000..7000)
+            .map(|n| (key(n), (n % 3 > 0).then(|| vec![2; 9])))
+            .collect(),
+    );
     // So few keys remain that the tree collapses into the root page.
     both.write(&(0..6990).map(|n| (key(n), None)).collect());
     both.check((6980..7000).map(key));
@@ -123,9 +148,17 @@ fn many_changes_at_once_lead_to_the_same_root() {
 fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
     let mut both = Both::default();
     let ids: [AccountId; 3] = [6, 7, 8].map(|first| AccountId([first; 32]));
-    let held = |id| (0..200).map(move |n| (keys::holding(id, AssetId(n)), Holding::new(AssetId(n))));
-    let holdings = ids.iter().flat_map(held).map(|(key, holding)| (key, Some(encode(&holding))));
-    both.write(&holdings.chain(ids.iter().map(|id| (keys::account(id), Some(vec![1])))).collect());
+    let held =
+        |id| (0..200).map(move |n| (keys::holding(id, AssetId(n)), Holding::new(AssetId(n))));
+    let holdings = ids
+        .iter()
+        .flat_map(held)
+        .map(|(key, holding)| (key, Some(encode(&holding))));
+    both.write(
+        &holdings
+            .chain(ids.iter().map(|id| (keys::account(id), Some(vec![1]))))
+            .collect(),
+    );
     let state = PagedState(&both.pages);
     let (mut found, mut after) = (Vec::new(), None);
     loop {
@@ -145,7 +178,13 @@ fn updated_page_caches_the_same_nodes_as_a_new_one() {
     let (mut changed, mut new) = (Both::default(), Both::default());
     changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
     changed.write(&[(key(3), Some(vec![2])), (key(9), None)].into());
-    new.write(&changed.plain.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
+    new.write(
+        &changed
+            .plain
+            .iter()
+            .map(|(key, value)| (*key, Some(value.clone())))
+            .collect(),
+    );
     assert_eq!(changed.pages, new.pages);
 }
 
@@ -154,7 +193,12 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
     let ids = [1, 2, 3].map(|n| AccountId([n; 32]));
     let mut both = Both::default();
     for (id, assets) in [(&ids[0], 1), (&ids[1], 700)] {
-        let entry = |asset| (keys::holding(id, AssetId(asset)), Some(encode(&Holding::new(AssetId(asset)))));
+        let entry = |asset| {
+            (
+                keys::holding(id, AssetId(asset)),
+                Some(encode(&Holding::new(AssetId(asset)))),
+            )
+        };
         both.write(&(0..assets).map(entry).collect());
     }
     let (state, root) = (PagedState(&both.pages), state_root(&both.plain));
@@ -166,8 +210,14 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
             assert!(page.holdings.len() <= 50);
             assets.extend(page.holdings.iter().map(|holding| holding.asset.0));
             let Some(next) = page.next else { break };
-            assert!(proof.verify(&root, id).is_err(), "one page must not pass for the whole account");
-            assert!(proof.verify_page(&root, id, Some(&next)).is_err(), "nor for the next page");
+            assert!(
+                proof.verify(&root, id).is_err(),
+                "one page must not pass for the whole account"
+            );
+            assert!(
+                proof.verify_page(&root, id, Some(&next)).is_err(),
+                "nor for the next page"
+            );
             from = Some(next);
         }
         assets.sort_unstable();

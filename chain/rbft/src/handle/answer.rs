@@ -31,9 +31,15 @@ impl AnswerHandler<'_> {
 
     /// Handles `FetchBatches`: sends those of the requested batches that are on disk.
     pub(crate) fn batches(&mut self, digests: Vec<Digest>) {
-        let wanted: BTreeSet<Digest> = digests.into_iter().filter(|d| self.batches.has(d)).collect();
+        let wanted: BTreeSet<Digest> = digests
+            .into_iter()
+            .filter(|d| self.batches.has(d))
+            .collect();
         for digest in wanted {
-            self.member.push(Output::SendBatch { to: To::One(self.to), digest });
+            self.member.push(Output::SendBatch {
+                to: To::One(self.to),
+                digest,
+            });
         }
     }
 
@@ -43,7 +49,11 @@ impl AnswerHandler<'_> {
         let own = self.member.epoch();
         let wanted = |n: &NewView| epoch == own && n.view >= view;
         let new_view = self.member.durable().new_view.clone().filter(wanted);
-        self.answer(Message::Negotiated { nonce, epoch: own, new_view });
+        self.answer(Message::Negotiated {
+            nonce,
+            epoch: own,
+            new_view,
+        });
     }
 
     /// Handles `RecoveryInit`: responds with the certificate of the stable checkpoint, and with the archived
@@ -57,7 +67,11 @@ impl AnswerHandler<'_> {
         } else {
             durable.stable.clone()
         };
-        self.answer(Message::Recovery { nonce, stable, executed: self.execution.executed() });
+        self.answer(Message::Recovery {
+            nonce,
+            stable,
+            executed: self.execution.executed(),
+        });
         // A restarted replica has lost its peers' archived heights.
         self.answer(self.archive.report(self.member.epoch()));
     }
@@ -77,7 +91,8 @@ impl AnswerHandler<'_> {
 
     fn entry(&self, sequence: Sequence) -> Option<PqcEntry> {
         if let Some(committed) = self.member.durable().committed.get(&sequence) {
-            let (proposal, certificate) = (committed.proposal.clone(), committed.certificate.clone());
+            let (proposal, certificate) =
+                (committed.proposal.clone(), committed.certificate.clone());
             return Some(PqcEntry {
                 proposal,
                 committed: Some(certificate),
@@ -88,11 +103,24 @@ impl AnswerHandler<'_> {
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.clone()?;
         let of = |votes: &BTreeMap<Seat, SignedVote>, seat| {
-            votes.get(&seat).copied().filter(|v| v.vote.digest == digest)
+            votes
+                .get(&seat)
+                .copied()
+                .filter(|v| v.vote.digest == digest)
         };
         let own = self.member.seat().into_iter();
-        let votes = own.flat_map(|seat| [of(&slot.prepares, seat), of(&slot.commits, seat)]).flatten();
-        let proposed = of(&slot.prepares, self.member.durable().set.primary(self.member.view()));
-        Some(PqcEntry { proposal, committed: None, proposed, votes: votes.collect() })
+        let votes = own
+            .flat_map(|seat| [of(&slot.prepares, seat), of(&slot.commits, seat)])
+            .flatten();
+        let proposed = of(
+            &slot.prepares,
+            self.member.durable().set.primary(self.member.view()),
+        );
+        Some(PqcEntry {
+            proposal,
+            committed: None,
+            proposed,
+            votes: votes.collect(),
+        })
     }
 }

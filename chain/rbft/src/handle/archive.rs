@@ -26,7 +26,8 @@ impl ArchiveHandler<'_> {
     /// Counts this replica's own archived height, which survives restarts, towards the agreed height.
     pub(crate) fn record_own_height(&mut self) {
         if let Some(seat) = self.member.seat() {
-            self.archive.record_height(seat, self.archive.own(), &self.member.durable().set);
+            self.archive
+                .record_height(seat, self.archive.own(), &self.member.durable().set);
         }
     }
 

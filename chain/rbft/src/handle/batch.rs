@@ -47,10 +47,18 @@ impl BatchHandler<'_> {
     /// Handles a batch received from a peer: has it stored if it is within the sender's quota or a proposal
     /// needs it.
     pub(crate) fn take(&mut self, from: PublicKey, digest: Digest, batch: Batch) {
-        let account = if from == batch.origin { Account::Made(from) } else { Account::Forwarded(from) };
+        let account = if from == batch.origin {
+            Account::Made(from)
+        } else {
+            Account::Forwarded(from)
+        };
         // Only validators of the current epoch have a quota.
         let member = self.member.durable().set.seat_of(&from).is_some();
-        let room = if member { self.member.config().batches_per_seat } else { 0 };
+        let room = if member {
+            self.member.config().batches_per_seat
+        } else {
+            0
+        };
         match self.batches.offer(digest, account, room) {
             Offered::New => {}
             Offered::Full if self.is_wanted(&digest) => self.batches.lend(digest),
@@ -66,14 +74,19 @@ impl BatchHandler<'_> {
 
     /// Whether a proposal, a committed block or a pending new view lists the batch.
     fn is_wanted(&self, batch: &Digest) -> bool {
-        self.log.lists(batch) || self.member.durable().committed.lists(batch) || self.may_repropose(batch)
+        self.log.lists(batch)
+            || self.member.durable().committed.lists(batch)
+            || self.may_repropose(batch)
     }
 
     /// Handles a batch of requests from this replica's own clients.
     pub(crate) fn submit(&mut self, batch: Batch) {
         let digest = batch.digest();
         let account = Account::Made(self.member.key());
-        match self.batches.offer(digest, account, self.member.config().batches_per_seat) {
+        match self
+            .batches
+            .offer(digest, account, self.member.config().batches_per_seat)
+        {
             Offered::New => self.member.push(Output::StoreBatch(digest, batch)),
             // A known batch may already be committed. Its requests are ordered again only if they are
             // resubmitted later.
@@ -100,10 +113,14 @@ impl BatchHandler<'_> {
             return false;
         }
         if done {
-            self.batches.mark_executed(&digest, self.execution.executed());
+            self.batches
+                .mark_executed(&digest, self.execution.executed());
         }
         if account == Account::Made(self.member.key()) {
-            self.member.push(Output::SendBatch { to: To::All, digest });
+            self.member.push(Output::SendBatch {
+                to: To::All,
+                digest,
+            });
         }
         self.log.on_batch_stored(&digest);
         self.batches.refresh_ready(&digest, self.log);
@@ -113,9 +130,15 @@ impl BatchHandler<'_> {
 
     /// Handles `Stored`: records that the sender has these batches on disk.
     pub(crate) fn record_stored(&mut self, from: &PublicKey, digests: &[Digest]) {
-        let Some(seat) = self.member.durable().set.seat_of(from) else { return };
-        let enough = self.batches.report(seat, digests, self.member.config().reports_per_seat());
-        enough.iter().for_each(|digest| self.batches.refresh_ready(digest, self.log));
+        let Some(seat) = self.member.durable().set.seat_of(from) else {
+            return;
+        };
+        let enough = self
+            .batches
+            .report(seat, digests, self.member.config().reports_per_seat());
+        enough
+            .iter()
+            .for_each(|digest| self.batches.refresh_ready(digest, self.log));
     }
 
     /// Announces all stored, uncommitted batches again, in case the primary missed the first announcement.
@@ -139,7 +162,9 @@ impl BatchHandler<'_> {
         }
         let overdue = self.batches.overdue(now, next, MAX_FORWARDED_PER_ROUND);
         if overdue.len() == MAX_FORWARDED_PER_ROUND {
-            self.timers.forward.set(now.plus(self.member.config().resend_ms));
+            self.timers
+                .forward
+                .set(now.plus(self.member.config().resend_ms));
         }
         let (enough, active) = (self.member.quorum(), self.present.is_active());
         let is_blamed = |(digest, passed_over): &(Digest, bool)| {
@@ -161,12 +186,19 @@ impl BatchHandler<'_> {
 
     /// Sends a batch to every validator that has not reported having it.
     fn forward(&mut self, digest: Digest) {
-        let has: BTreeSet<Seat> = self.batches.reporters(&digest).chain(self.member.seat()).collect();
+        let has: BTreeSet<Seat> = self
+            .batches
+            .reporters(&digest)
+            .chain(self.member.seat())
+            .collect();
         let set = &self.member.durable().set;
         let lack = set.seats().filter(|seat| !has.contains(seat));
         let keys: Vec<PublicKey> = lack.filter_map(|seat| set.key(seat).copied()).collect();
         for key in keys {
-            self.member.push(Output::SendBatch { to: To::One(key), digest });
+            self.member.push(Output::SendBatch {
+                to: To::One(key),
+                digest,
+            });
         }
     }
 
@@ -180,7 +212,9 @@ impl BatchHandler<'_> {
         if missing.is_empty() {
             return self.batches.reset_tries();
         }
-        self.timers.fetch.set(self.member.now().plus(self.member.config().resend_ms));
+        self.timers
+            .fetch
+            .set(self.member.now().plus(self.member.config().resend_ms));
         let (tries, round) = self.batches.next_fetch_round();
         // Request all of them, so that an unavailable batch does not delay the others.
         let mut asked: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
@@ -190,7 +224,10 @@ impl BatchHandler<'_> {
                 asked.entry(None).or_default().push(digest);
             }
             // Ask one peer that reported the batch, and twice as many after each round without a response.
-            let count = 1usize.checked_shl(tries).unwrap_or(usize::MAX).min(known.len());
+            let count = 1usize
+                .checked_shl(tries)
+                .unwrap_or(usize::MAX)
+                .min(known.len());
             let from = usize::from(digest.0[0]).wrapping_add(round);
             let first = from.checked_rem(known.len()).unwrap_or(0);
             for seat in known.iter().cycle().skip(first).take(count) {
@@ -198,7 +235,9 @@ impl BatchHandler<'_> {
             }
         }
         for (seat, digests) in asked {
-            let key = seat.and_then(|seat| self.member.durable().set.key(seat)).copied();
+            let key = seat
+                .and_then(|seat| self.member.durable().set.key(seat))
+                .copied();
             let to = key.map_or(To::All, To::One);
             for some in digests.chunks(MAX_DIGESTS) {
                 self.member.send(to, Message::FetchBatches(some.to_vec()));
@@ -209,9 +248,22 @@ impl BatchHandler<'_> {
     /// Returns the batches that are needed but have not been received.
     fn missing(&self) -> BTreeSet<Digest> {
         let next = self.execution.handed_out().next();
-        let committed = self.member.durable().committed.range(next..).map(|(_, c)| &c.proposal);
-        let needed = self.log.proposals().chain(committed).chain(self.reproposal_candidates());
-        needed.flat_map(|p| &p.batches).filter(|d| !self.batches.knows(d)).copied().collect()
+        let committed = self
+            .member
+            .durable()
+            .committed
+            .range(next..)
+            .map(|(_, c)| &c.proposal);
+        let needed = self
+            .log
+            .proposals()
+            .chain(committed)
+            .chain(self.reproposal_candidates());
+        needed
+            .flat_map(|p| &p.batches)
+            .filter(|d| !self.batches.knows(d))
+            .copied()
+            .collect()
     }
 
     /// Drops batches whose blocks are covered by the stable checkpoint, executed and archived.
@@ -222,7 +274,10 @@ impl BatchHandler<'_> {
         let up_to = if early {
             self.execution.handed_out()
         } else {
-            self.member.stable().min(self.execution.executed()).min(archived)
+            self.member
+                .stable()
+                .min(self.execution.executed())
+                .min(archived)
         };
         for digest in self.batches.over(up_to) {
             if early || !(self.is_listed(&digest) || self.may_repropose(&digest)) {
@@ -253,8 +308,16 @@ impl BatchHandler<'_> {
     /// Whether the current view's log, or an accepted, prepared or committed proposal above the stable
     /// checkpoint, lists the batch. A primary may list a batch again that was committed long ago.
     pub(crate) fn is_listed(&self, digest: &Digest) -> bool {
-        let Durable { accepted, prepared, committed, .. } = self.member.durable();
-        self.log.lists(digest) || accepted.lists(digest) || prepared.lists(digest) || committed.lists(digest)
+        let Durable {
+            accepted,
+            prepared,
+            committed,
+            ..
+        } = self.member.durable();
+        self.log.lists(digest)
+            || accepted.lists(digest)
+            || prepared.lists(digest)
+            || committed.lists(digest)
     }
 
     /// Whether a view change is in progress and this replica is the new primary.
@@ -265,8 +328,16 @@ impl BatchHandler<'_> {
     /// On the new primary, returns the prepared proposals in the `ViewChange` messages for its view. The new
     /// view may have to propose them again.
     fn reproposal_candidates(&self) -> impl Iterator<Item = &Proposal> {
-        let (begins, view, low) = (self.is_pending_primary(), self.member.view(), self.member.stable());
-        let wishes = self.present.changes().values().filter(move |c| begins && c.view == view);
+        let (begins, view, low) = (
+            self.is_pending_primary(),
+            self.member.view(),
+            self.member.stable(),
+        );
+        let wishes = self
+            .present
+            .changes()
+            .values()
+            .filter(move |c| begins && c.view == view);
         let proposals = wishes.flat_map(|c| &c.prepared).map(|p| &p.proposal);
         proposals.filter(move |p| p.sequence > low)
     }

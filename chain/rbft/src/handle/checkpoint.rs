@@ -31,14 +31,22 @@ impl CheckpointHandler<'_> {
         if !self.may_vote || sequence <= self.member.stable() {
             return;
         }
-        let vote = self.member.vote(VoteKind::Checkpoint, View(0), sequence, state);
+        let vote = self
+            .member
+            .vote(VoteKind::Checkpoint, View(0), sequence, state);
         let Some(vote) = vote else { return };
         self.checkpoints.add_own(vote);
         self.send(vote);
     }
 
     fn send(&mut self, vote: SignedVote) {
-        self.member.send(To::All, Message::Checkpoint { vote, persisted: self.archive.own() });
+        self.member.send(
+            To::All,
+            Message::Checkpoint {
+                vote,
+                persisted: self.archive.own(),
+            },
+        );
     }
 
     /// Sends the newest own checkpoint vote again, with the present archived height. Casts the vote first if
@@ -49,17 +57,29 @@ impl CheckpointHandler<'_> {
             return None;
         }
         let newest = self.checkpoints.newest_state();
-        if let Some((sequence, state)) = newest.filter(|(sequence, _)| *sequence > self.member.stable()) {
+        if let Some((sequence, state)) =
+            newest.filter(|(sequence, _)| *sequence > self.member.stable())
+        {
             self.vote(sequence, state);
             return self.certificate(sequence);
         }
         let epoch = self.member.epoch();
-        let stable = self.member.durable().stable.as_ref().filter(|c| c.vote.epoch == epoch);
+        let stable = self
+            .member
+            .durable()
+            .stable
+            .as_ref()
+            .filter(|c| c.vote.epoch == epoch);
         let Some(stable) = stable.map(|stable| stable.vote) else {
             self.member.send(To::All, self.archive.report(epoch));
             return None;
         };
-        let vote = self.member.vote(VoteKind::Checkpoint, View(0), stable.sequence, stable.digest);
+        let vote = self.member.vote(
+            VoteKind::Checkpoint,
+            View(0),
+            stable.sequence,
+            stable.digest,
+        );
         vote.into_iter().for_each(|vote| self.send(vote));
         None
     }
@@ -72,13 +92,16 @@ impl CheckpointHandler<'_> {
         vote: SignedVote,
         persisted: Sequence,
     ) -> Option<Certificate> {
-        let SignedVote { vote: said, seat, .. } = vote;
+        let SignedVote {
+            vote: said, seat, ..
+        } = vote;
         if said.epoch < self.member.epoch() {
             return None;
         }
         // The signature does not cover `persisted`, so accept it only directly from the voter.
         if self.member.durable().set.key(seat) == Some(from) {
-            self.archive.record_height(seat, persisted, &self.member.durable().set);
+            self.archive
+                .record_height(seat, persisted, &self.member.durable().set);
         }
         if said.sequence <= self.member.stable() {
             return None;
@@ -92,7 +115,11 @@ impl CheckpointHandler<'_> {
     fn certificate(&self, sequence: Sequence) -> Option<Certificate> {
         let few = injected!(self.member, CheckpointByFew);
         let set = &self.member.durable().set;
-        let quorum = if few { set.faulty() + 1 } else { self.member.quorum() };
+        let quorum = if few {
+            set.faulty() + 1
+        } else {
+            self.member.quorum()
+        };
         self.checkpoints.certificate(sequence, quorum, set.size())
     }
 }

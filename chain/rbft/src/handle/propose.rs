@@ -40,7 +40,8 @@ impl ProposeHandler<'_> {
     /// costs N² votes whatever its size, so batches accumulate while the pipeline is full.
     pub(crate) fn propose(&mut self) {
         // Skip sequences that the other replicas finished while this one was recovering.
-        self.proposer.skip_to(self.executed.max(self.context.floor).next());
+        self.proposer
+            .skip_to(self.executed.max(self.context.floor).next());
         // Measure the pipeline by commits, not execution. Otherwise a pause in execution would delay batches,
         // and the backups would blame the primary.
         let done = self.handed_out.max(self.context.floor);
@@ -52,7 +53,11 @@ impl ProposeHandler<'_> {
                 self.announce(proposal, vote);
                 continue;
             }
-            let Config { max_batches, pipeline, .. } = *self.member.config();
+            let Config {
+                max_batches,
+                pipeline,
+                ..
+            } = *self.member.config();
             if sequence > done.plus(pipeline) && self.batches.ready() < max_batches {
                 return;
             }
@@ -61,20 +66,32 @@ impl ProposeHandler<'_> {
                 return;
             }
             let (epoch, time_ms) = (self.member.epoch(), self.member.now().0);
-            let proposal = Proposal { epoch, sequence, time_ms, batches };
+            let proposal = Proposal {
+                epoch,
+                sequence,
+                time_ms,
+                batches,
+            };
             let digest = proposal.digest(self.member.chain());
-            let Some(vote) = self.member.vote(VoteKind::Prepare, self.context.view, sequence, digest) else {
+            let Some(vote) =
+                self.member
+                    .vote(VoteKind::Prepare, self.context.view, sequence, digest)
+            else {
                 return;
             };
             self.proposer.propose(self.member.now());
-            self.member.persist(Record::Accepted { proposal: proposal.clone(), vote });
+            self.member.persist(Record::Accepted {
+                proposal: proposal.clone(),
+                vote,
+            });
             self.announce(proposal, vote);
         }
     }
 
     /// Whether an empty block should be proposed now.
     fn wants_empty_block(&self) -> bool {
-        self.agenda.needs_block(self.member, self.executed, self.archived)
+        self.agenda
+            .needs_block(self.member, self.executed, self.archived)
             && self.proposer.has_all_executed(self.executed)
             && self.member.now() >= self.proposer.idle_until(self.member.config())
     }
@@ -82,7 +99,8 @@ impl ProposeHandler<'_> {
     fn announce(&mut self, proposal: Proposal, vote: SignedVote) {
         self.put(vote.vote.digest, proposal.clone());
         self.add(vote);
-        self.member.send(To::All, Message::PrePrepare { proposal, vote });
+        self.member
+            .send(To::All, Message::PrePrepare { proposal, vote });
     }
 
     /// Resends the pre-prepare of the oldest uncommitted proposal. A backup that missed it then fetches the
@@ -91,10 +109,17 @@ impl ProposeHandler<'_> {
         if !self.is_due() {
             return;
         }
-        let open = self.log.slots().find(|s| !s.committed).and_then(|s| s.proposal.as_ref());
-        let own = open.and_then(|(_, proposal)| self.member.voted_before(proposal.sequence)).cloned();
+        let open = self
+            .log
+            .slots()
+            .find(|s| !s.committed)
+            .and_then(|s| s.proposal.as_ref());
+        let own = open
+            .and_then(|(_, proposal)| self.member.voted_before(proposal.sequence))
+            .cloned();
         if let Some((proposal, vote)) = own {
-            self.member.send(To::All, Message::PrePrepare { proposal, vote });
+            self.member
+                .send(To::All, Message::PrePrepare { proposal, vote });
         }
     }
 
@@ -103,7 +128,9 @@ impl ProposeHandler<'_> {
         let mut batches = proposal.batches.clone();
         let before = self.log.put(digest, proposal);
         batches.extend(before.into_iter().flat_map(|before| before.batches));
-        batches.iter().for_each(|batch| self.batches.refresh_ready(batch, self.log));
+        batches
+            .iter()
+            .for_each(|batch| self.batches.refresh_ready(batch, self.log));
     }
 
     /// Handles a pre-prepare from the primary.

@@ -33,7 +33,10 @@ impl RecoveryHandler<'_> {
     pub(crate) fn negotiate(&mut self) {
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().new_view.clone())]);
-        self.recovery.turn_to(Step::Negotiating { nonce, answers: own });
+        self.recovery.turn_to(Step::Negotiating {
+            nonce,
+            answers: own,
+        });
         self.send_negotiate(nonce);
     }
 
@@ -42,23 +45,38 @@ impl RecoveryHandler<'_> {
     fn send_negotiate(&mut self, nonce: Nonce) {
         let (epoch, own) = (self.member.epoch(), self.member.view());
         let view = if self.is_active { own.next() } else { own };
-        self.member.send(To::All, Message::Negotiate { nonce, epoch, view });
+        self.member
+            .send(To::All, Message::Negotiate { nonce, epoch, view });
     }
 
     /// Starts step 2 of recovery: asks the peers for their stable checkpoints. `first` is true at startup,
     /// and false when a running replica suspects that it is lagging.
     pub(crate) fn locate(&mut self, first: bool) {
-        self.timers.look.set(self.member.now().plus(2 * self.member.config().request_timeout_ms));
+        self.timers.look.set(
+            self.member
+                .now()
+                .plus(2 * self.member.config().request_timeout_ms),
+        );
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().stable.clone())]);
-        self.recovery.turn_to(Step::Locating { first, nonce, answers: own });
+        self.recovery.turn_to(Step::Locating {
+            first,
+            nonce,
+            answers: own,
+        });
         self.send_recovery_init(first, nonce);
     }
 
     /// Broadcasts `RecoveryInit`. Also asks for the view again, except at startup, when it was just
     /// negotiated.
     fn send_recovery_init(&mut self, first: bool, nonce: Nonce) {
-        self.member.send(To::All, Message::RecoveryInit { nonce, epoch: self.member.epoch() });
+        self.member.send(
+            To::All,
+            Message::RecoveryInit {
+                nonce,
+                epoch: self.member.epoch(),
+            },
+        );
         if !first {
             self.send_negotiate(nonce);
         }
@@ -76,7 +94,10 @@ impl RecoveryHandler<'_> {
     /// Records that a validator sent a message from a later epoch. Once F + 1 have, at least one is correct,
     /// so this replica has missed an epoch change and starts recovery.
     pub(crate) fn record_later_epoch(&mut self, seat: Seat) {
-        if self.recovery.is_behind(seat, self.member.durable().set.faulty()) {
+        if self
+            .recovery
+            .is_behind(seat, self.member.durable().set.faulty())
+        {
             self.locate(false);
         }
     }
@@ -94,13 +115,20 @@ impl RecoveryHandler<'_> {
         let unchecked = injected!(self.member, NonceNotChecked);
         // A `NewView` carries its own proof, so one response is enough. A replica that missed it would still
         // follow the chain, but could not vote.
-        if let (Some(Step::Locating { nonce: asked, .. }), Some(_)) = (self.recovery.step(), &new_view)
+        if let (Some(Step::Locating { nonce: asked, .. }), Some(_)) =
+            (self.recovery.step(), &new_view)
             && *asked == nonce
             && epoch == own
         {
             return new_view;
         }
-        let Some(Step::Negotiating { nonce: asked, answers }) = self.recovery.step_mut() else { return None };
+        let Some(Step::Negotiating {
+            nonce: asked,
+            answers,
+        }) = self.recovery.step_mut()
+        else {
+            return None;
+        };
         if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
             return None;
         }
@@ -115,10 +143,20 @@ impl RecoveryHandler<'_> {
 
     /// Handles a `Recovery` response. Once a quorum has responded, returns their highest checkpoint if it is
     /// above the local stable checkpoint.
-    pub(crate) fn located(&mut self, from: PublicKey, nonce: Nonce, stable: Option<Certificate>) -> Located {
+    pub(crate) fn located(
+        &mut self,
+        from: PublicKey,
+        nonce: Nonce,
+        stable: Option<Certificate>,
+    ) -> Located {
         let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
-        let Some(Step::Locating { nonce: asked, answers, .. }) = self.recovery.step_mut() else {
+        let Some(Step::Locating {
+            nonce: asked,
+            answers,
+            ..
+        }) = self.recovery.step_mut()
+        else {
             return Located::Asks;
         };
         if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
@@ -141,7 +179,9 @@ impl RecoveryHandler<'_> {
         // A diverged replica keeps its state for investigation. A replica that is starting up must first
         // collect a quorum of responses, because leaving that step allows it to vote.
         let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_starting_up();
-        let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else { return };
+        let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else {
+            return;
+        };
         let sequence = certificate.vote.sequence;
         let under_way = self.recovery.awaits(sequence);
         let of_this = certificate.vote.epoch == self.member.epoch();
@@ -154,7 +194,10 @@ impl RecoveryHandler<'_> {
     /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
     /// mark.
     pub(crate) fn fetch(&mut self) {
-        let (from, to) = (self.execution.handed_out().next(), self.member.high_water_mark());
+        let (from, to) = (
+            self.execution.handed_out().next(),
+            self.member.high_water_mark(),
+        );
         if from <= to {
             self.member.send(To::All, Message::FetchPqc { from, to });
         }

@@ -50,17 +50,28 @@ impl ViewHandler<'_> {
 
     /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote.
     pub(crate) fn request_view(&mut self) -> bool {
-        let Some(seat) = self.member.seat().filter(|_| self.may_vote) else { return false };
+        let Some(seat) = self.member.seat().filter(|_| self.may_vote) else {
+            return false;
+        };
         let (epoch, view) = (self.member.epoch(), self.member.view());
         let durable = self.member.durable();
         let above = durable.prepared.range(self.member.stable().next()..);
-        let own = above.map(|(_, (prepared, _))| prepared).filter(|p| p.certificate.vote.epoch == epoch);
+        let own = above
+            .map(|(_, (prepared, _))| prepared)
+            .filter(|p| p.certificate.vote.epoch == epoch);
         let mut prepared: Vec<Prepared> = own.cloned().collect();
         if injected!(self.member, ForgottenPrepared) {
             prepared.pop();
         }
         let stable = durable.stable.clone();
-        let mut change = ViewChange { epoch, view, stable, prepared, seat, signature: [0; 64] };
+        let mut change = ViewChange {
+            epoch,
+            view,
+            stable,
+            prepared,
+            seat,
+            signature: [0; 64],
+        };
         change.signature = self.member.sign(&change.signing_bytes(self.member.chain()));
         self.present.request_view(change.clone());
         self.member.send(To::All, Message::ViewChange(change));
@@ -91,7 +102,12 @@ impl ViewHandler<'_> {
         }
         self.present.start_patience_timer(self.member.now());
         // Return true for a duplicate too: the first copy had no effect if it arrived during recovery.
-        if self.present.changes().get(change.seat).is_none_or(|known| known.view < change.view) {
+        if self
+            .present
+            .changes()
+            .get(change.seat)
+            .is_none_or(|known| known.view < change.view)
+        {
             self.present.request_view(change);
         }
         true
@@ -99,8 +115,16 @@ impl ViewHandler<'_> {
 
     /// Reports the current epoch to a validator that sent a `ViewChange` for a past one.
     fn send_current_epoch(&mut self, theirs: Epoch, seat: Seat) {
-        if let Some(key) = self.member.durable().sets.get(theirs).and_then(|set| set.key(seat)).copied() {
-            self.member.send(To::One(key), self.archive.report(self.member.epoch()));
+        if let Some(key) = self
+            .member
+            .durable()
+            .sets
+            .get(theirs)
+            .and_then(|set| set.key(seat))
+            .copied()
+        {
+            self.member
+                .send(To::One(key), self.archive.report(self.member.epoch()));
         }
     }
 
@@ -108,12 +132,22 @@ impl ViewHandler<'_> {
     /// proposals lie within the window above that checkpoint.
     fn fits_the_epoch(&self, change: &ViewChange) -> bool {
         let base = self.member.durable().base;
-        let stable = change.stable.as_ref().map_or(Sequence(0), |c| c.vote.sequence);
+        let stable = change
+            .stable
+            .as_ref()
+            .map_or(Sequence(0), |c| c.vote.sequence);
         let low = stable.max(base);
         let high = low.plus(self.member.config().window());
         let within = |p: &Prepared| low < p.proposal.sequence && p.proposal.sequence <= high;
-        let of_this = change.stable.as_ref().is_none_or(|c| c.vote.epoch == self.member.epoch());
-        let fits = if of_this { stable >= base } else { stable == base };
+        let of_this = change
+            .stable
+            .as_ref()
+            .is_none_or(|c| c.vote.epoch == self.member.epoch());
+        let fits = if of_this {
+            stable >= base
+        } else {
+            stable == base
+        };
         fits && change.prepared.iter().all(within)
     }
 
@@ -121,8 +155,16 @@ impl ViewHandler<'_> {
     /// 4.5.2). At least one of them is correct.
     pub(crate) fn to_join(&self) -> Option<View> {
         let own = self.member.view();
-        let later = || self.present.changes().values().map(|c| c.view).filter(|view| *view > own);
-        later().min().filter(|_| later().count() > self.member.durable().set.faulty())
+        let later = || {
+            self.present
+                .changes()
+                .values()
+                .map(|c| c.view)
+                .filter(|view| *view > own)
+        };
+        later()
+            .min()
+            .filter(|_| later().count() > self.member.durable().set.faulty())
     }
 
     /// Decides whether to join a view change that fewer than F + 1 validators have been requesting for a long
@@ -142,11 +184,18 @@ impl ViewHandler<'_> {
     /// returns a signed `NewView` as soon as a quorum for this view can be chosen whose batches are all
     /// stored locally.
     pub(crate) fn count(&mut self) -> Counted {
-        let Phase::Changing { deadline } = self.present.phase() else { return Counted::Waits };
+        let Phase::Changing { deadline } = self.present.phase() else {
+            return Counted::Waits;
+        };
         let view = self.member.view();
         // Count requests for later views too. Their senders have abandoned this view, and without them the
         // timer might never start.
-        let gone = self.present.changes().values().filter(|c| c.view >= view).count();
+        let gone = self
+            .present
+            .changes()
+            .values()
+            .filter(|c| c.view >= view)
+            .count();
         if gone >= self.member.quorum() && deadline.is_none() {
             let timeout = self.present.timeout(self.member.config());
             self.present.must_begin_by(self.member.now().plus(timeout));
@@ -154,9 +203,18 @@ impl ViewHandler<'_> {
         if !self.member.is_primary() || !self.may_vote {
             return Counted::Waits;
         }
-        let Some(changes) = self.choose_view_changes() else { return Counted::Lacks };
-        let mut new_view = NewView { epoch: self.member.epoch(), view, changes, signature: [0; 64] };
-        new_view.signature = self.member.sign(&new_view.signing_bytes(self.member.chain()));
+        let Some(changes) = self.choose_view_changes() else {
+            return Counted::Lacks;
+        };
+        let mut new_view = NewView {
+            epoch: self.member.epoch(),
+            view,
+            changes,
+            signature: [0; 64],
+        };
+        new_view.signature = self
+            .member
+            .sign(&new_view.signing_bytes(self.member.chain()));
         Counted::Begins(new_view)
     }
 
@@ -167,13 +225,18 @@ impl ViewHandler<'_> {
     /// batches no correct replica has, and a view that started with it would stall.
     fn choose_view_changes(&self) -> Option<Vec<ViewChange>> {
         let (view, quorum) = (self.member.view(), self.member.quorum());
-        let mut wishes: Vec<&ViewChange> =
-            self.present.changes().values().filter(|c| c.view == view).collect();
+        let mut wishes: Vec<&ViewChange> = self
+            .present
+            .changes()
+            .values()
+            .filter(|c| c.view == view)
+            .collect();
         let stable = |c: &ViewChange| c.stable.as_ref().map(|c| c.vote.sequence);
         // Prefer the latest checkpoints, which leave the fewest proposals to repeat.
         wishes.sort_by_key(|c| (std::cmp::Reverse(stable(c)), c.seat));
         while wishes.len() >= quorum {
-            let mut chosen: Vec<ViewChange> = wishes.iter().take(quorum).map(|c| (*c).clone()).collect();
+            let mut chosen: Vec<ViewChange> =
+                wishes.iter().take(quorum).map(|c| (*c).clone()).collect();
             chosen.sort_by_key(|c| c.seat);
             let outcome = NewViewPlan::of(self.member.epoch(), self.member.durable().base, &chosen);
             let mut proposals = outcome.proposals.into_values();
@@ -190,7 +253,15 @@ impl ViewHandler<'_> {
     /// Whether this replica should accept a `NewView` and enter its view.
     pub(crate) fn may_enter(&self, new_view: &NewView) -> bool {
         let known = self.present.is_active() && new_view.view == self.member.view();
-        let fits = || new_view.changes.iter().all(|change| self.fits_the_epoch(change));
-        new_view.epoch == self.member.epoch() && new_view.view >= self.member.view() && !known && fits()
+        let fits = || {
+            new_view
+                .changes
+                .iter()
+                .all(|change| self.fits_the_epoch(change))
+        };
+        new_view.epoch == self.member.epoch()
+            && new_view.view >= self.member.view()
+            && !known
+            && fits()
     }
 }

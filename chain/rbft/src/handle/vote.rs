@@ -48,7 +48,9 @@ impl VoteRules<'_> {
     }
 
     fn own_seat(&self) -> Option<Seat> {
-        self.member.seat().filter(|_| self.context.may_vote && self.context.active)
+        self.member
+            .seat()
+            .filter(|_| self.context.may_vote && self.context.active)
     }
 
     fn may_prepare(&self, sequence: Sequence) -> Option<(Digest, Proposal)> {
@@ -56,10 +58,17 @@ impl VoteRules<'_> {
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
         let committed = &self.member.durable().committed;
-        let decided = || committed.get(&sequence).is_some_and(|c| c.certificate.vote.digest != *digest);
+        let decided = || {
+            committed
+                .get(&sequence)
+                .is_some_and(|c| c.certificate.vote.digest != *digest)
+        };
         // A vote persisted before a restart is binding: resend that vote, or cast none.
-        let promised =
-            || self.member.voted_before(sequence).is_some_and(|(_, vote)| vote.vote.digest != *digest);
+        let promised = || {
+            self.member
+                .voted_before(sequence)
+                .is_some_and(|(_, vote)| vote.vote.digest != *digest)
+        };
         let may = !slot.prepares.contains_key(&seat)
             && floor < sequence
             && sequence <= high
@@ -71,19 +80,30 @@ impl VoteRules<'_> {
 
     fn may_commit(&self, sequence: Sequence) -> Option<Prepared> {
         let seat = self.own_seat()?;
-        let slot = self.log.get(sequence).filter(|s| !s.prepared && sequence > self.context.floor)?;
+        let slot = self
+            .log
+            .get(sequence)
+            .filter(|s| !s.prepared && sequence > self.context.floor)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
         // Require this replica's own prepare vote, which implies that it has the batches.
-        slot.prepares.get(&seat).filter(|own| own.vote.digest == *digest)?;
+        slot.prepares
+            .get(&seat)
+            .filter(|own| own.vote.digest == *digest)?;
         let certificate = self.certify(*digest, &slot.prepares)?;
-        Some(Prepared { proposal: proposal.clone(), certificate })
+        Some(Prepared {
+            proposal: proposal.clone(),
+            certificate,
+        })
     }
 
     fn may_decide(&self, sequence: Sequence) -> Option<Committed> {
         let slot = self.log.get(sequence).filter(|s| !s.committed)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
         let certificate = self.certify(*digest, &slot.commits)?;
-        Some(Committed { proposal: proposal.clone(), certificate })
+        Some(Committed {
+            proposal: proposal.clone(),
+            certificate,
+        })
     }
 
     /// Builds a certificate for `digest` if a quorum has voted for it.
@@ -98,7 +118,9 @@ impl VoteRules<'_> {
         let vote = votes.first()?.vote;
         if injected!(self.member, DuplicateSigners) && votes.len() + 1 == wanted {
             let mut certificate = Certificate::gather(votes.len(), size, vote, &votes)?;
-            certificate.signatures.extend(votes.pop().map(|v| v.signature));
+            certificate
+                .signatures
+                .extend(votes.pop().map(|v| v.signature));
             return Some(certificate);
         }
         Certificate::gather(wanted, size, vote, &votes)
@@ -117,7 +139,12 @@ pub(crate) struct VoteHandler<'a> {
 
 impl VoteHandler<'_> {
     fn rules(&self) -> VoteRules<'_> {
-        VoteRules { member: self.member, log: self.log, batches: self.batches, context: self.context }
+        VoteRules {
+            member: self.member,
+            log: self.log,
+            batches: self.batches,
+            context: self.context,
+        }
     }
 
     /// Handles a prepare or commit vote.
@@ -145,13 +172,18 @@ impl VoteHandler<'_> {
 
     /// Sends a prepare vote for the current view's proposal once all its batches are on disk.
     fn prepare(&mut self, sequence: Sequence) {
-        let Some((digest, proposal)) = self.rules().may_prepare(sequence) else { return };
+        let Some((digest, proposal)) = self.rules().may_prepare(sequence) else {
+            return;
+        };
         if let Some((_, vote)) = self.member.voted_before(sequence) {
             let vote = *vote;
             self.add(vote);
             return self.member.send(To::All, Message::Prepare(vote));
         }
-        let Some(vote) = self.member.vote(VoteKind::Prepare, self.context.view, sequence, digest) else {
+        let Some(vote) = self
+            .member
+            .vote(VoteKind::Prepare, self.context.view, sequence, digest)
+        else {
             return;
         };
         if injected!(self.member, VoteBeforePersist) {
@@ -164,9 +196,14 @@ impl VoteHandler<'_> {
 
     /// Sends a commit vote once the proposal is prepared.
     fn commit(&mut self, sequence: Sequence) {
-        let Some(prepared) = self.rules().may_commit(sequence) else { return };
+        let Some(prepared) = self.rules().may_commit(sequence) else {
+            return;
+        };
         let digest = prepared.certificate.vote.digest;
-        let Some(vote) = self.member.vote(VoteKind::Commit, self.context.view, sequence, digest) else {
+        let Some(vote) = self
+            .member
+            .vote(VoteKind::Commit, self.context.view, sequence, digest)
+        else {
             return;
         };
         self.log.mark_prepared(sequence);
@@ -179,8 +216,8 @@ impl VoteHandler<'_> {
     /// mark.
     pub(crate) fn commit_block(&mut self, committed: Committed) {
         let sequence = committed.proposal.sequence;
-        let known =
-            sequence <= self.execution.executed() || self.member.durable().committed.contains(&sequence);
+        let known = sequence <= self.execution.executed()
+            || self.member.durable().committed.contains(&sequence);
         // `u64::MAX` has no successor, so a block there would make `execute` loop forever.
         if !known && (sequence > self.member.high_water_mark() || sequence == Sequence(u64::MAX)) {
             return;
@@ -195,8 +232,14 @@ impl VoteHandler<'_> {
 
     /// Dispatches committed blocks for execution in order, stopping at a gap or a missing batch.
     pub(crate) fn execute(&mut self) {
-        while let Some(next) = self.member.durable().committed.get(&self.execution.handed_out().next()) {
-            if !self.batches.has_all(&next.proposal) && !injected!(self.member, PreparedWithoutData) {
+        while let Some(next) = self
+            .member
+            .durable()
+            .committed
+            .get(&self.execution.handed_out().next())
+        {
+            if !self.batches.has_all(&next.proposal) && !injected!(self.member, PreparedWithoutData)
+            {
                 return;
             }
             let next = next.clone();

@@ -13,7 +13,12 @@ use crate::state::member::injected;
 
 impl Rbft {
     /// Resumes from the durable state and starts recovery.
-    pub(super) fn start(&mut self, secret: Nonce, change: Option<SetChange>, batches: Vec<KnownBatch>) {
+    pub(super) fn start(
+        &mut self,
+        secret: Nonce,
+        change: Option<SetChange>,
+        batches: Vec<KnownBatch>,
+    ) {
         self.recovery.start(secret);
         self.end_epoch_for(change);
         // Count the archived height from before the restart, in case all validators restart while the archive
@@ -21,11 +26,17 @@ impl Rbft {
         self.archive_handler().record_own_height();
         let now = self.member.now();
         let deadline = now.plus(self.timeout());
-        for KnownBatch { digest, origin, done } in batches {
+        for KnownBatch {
+            digest,
+            origin,
+            done,
+        } in batches
+        {
             let own = (origin == self.member.key()).then_some(origin);
             self.batches.found(digest, own, now, deadline);
             if done {
-                self.batches.mark_executed(&digest, self.execution.executed());
+                self.batches
+                    .mark_executed(&digest, self.execution.executed());
             }
             self.batches.refresh_ready(&digest, &self.log);
         }
@@ -33,15 +44,32 @@ impl Rbft {
         for block in self.member.durable().committed.values() {
             self.batches.committed(&block.proposal);
         }
-        self.timers.resend.set(now.plus(self.member.config().resend_ms));
+        self.timers
+            .resend
+            .set(now.plus(self.member.config().resend_ms));
         // Finish an epoch change that a crash interrupted after its last checkpoint was persisted.
-        let ended = self.member.durable().stable.clone().filter(|c| c.vote.epoch == self.epoch());
+        let ended = self
+            .member
+            .durable()
+            .stable
+            .clone()
+            .filter(|c| c.vote.epoch == self.epoch());
         if let Some(ended) = ended.filter(|c| self.epoch_end() == Some(c.vote.sequence)) {
             self.begin_epoch(ended);
         }
         // Restore the pre-prepares of the current view from its `NewView`.
-        if let Some(new_view) = self.member.durable().new_view.as_ref().filter(|_| self.present.is_active()) {
-            self.begin_with(NewViewPlan::of(self.epoch(), self.member.durable().base, &new_view.changes));
+        if let Some(new_view) = self
+            .member
+            .durable()
+            .new_view
+            .as_ref()
+            .filter(|_| self.present.is_active())
+        {
+            self.begin_with(NewViewPlan::of(
+                self.epoch(),
+                self.member.durable().base,
+                &new_view.changes,
+            ));
         }
         // The engine's state is that of the stable checkpoint, so the blocks above it are executed again.
         self.recovery_handler().negotiate();
@@ -74,8 +102,14 @@ impl Rbft {
     fn begin_with(&mut self, outcome: NewViewPlan) {
         self.batch_handler().forget_log(Sequence(u64::MAX));
         self.present.begin_at(outcome.from);
-        let last = outcome.proposals.keys().next_back().copied().unwrap_or(outcome.from);
-        self.proposer.begin_at(last.max(self.execution.executed()).next());
+        let last = outcome
+            .proposals
+            .keys()
+            .next_back()
+            .copied()
+            .unwrap_or(outcome.from);
+        self.proposer
+            .begin_at(last.max(self.execution.executed()).next());
         if let Some(stable) = outcome.stable {
             self.certified(stable);
         }
@@ -104,22 +138,35 @@ impl Rbft {
 
     /// Starts the next epoch, once the last checkpoint of the current one is stable.
     pub(super) fn begin_epoch(&mut self, ended: Certificate) {
-        let Some((base, change)) = self.agenda.take_ending() else { return };
+        let Some((base, change)) = self.agenda.take_ending() else {
+            return;
+        };
         let next = Epoch(self.epoch().0 + 1);
         let set = change.set.in_epoch(next);
         let own = |(key, nonce): &(PublicKey, Nonce)| {
             *key == self.member.key() && self.member.durable().amnesia == Some(*nonce)
         };
         let rejoins = change.rejoined.iter().any(own);
-        self.member.persist(Record::Epoch { set: set.clone(), base, ended: Some(ended), rejoins });
+        self.member.persist(Record::Epoch {
+            set: set.clone(),
+            base,
+            ended: Some(ended),
+            rejoins,
+        });
         self.member.refresh_seat();
         self.present.begin_epoch(base);
         self.log = Log::default();
         self.checkpoints.forget_votes();
-        self.archive.begin_epoch(self.member.seat(), &self.member.durable().set);
+        self.archive
+            .begin_epoch(self.member.seat(), &self.member.durable().set);
         self.proposer.begin_at(base.next());
-        self.batches.new_epoch(self.member.durable().set.faulty() + 1);
-        self.batches.restart_timeouts(self.member.now().plus(self.member.config().request_timeout_ms));
+        self.batches
+            .new_epoch(self.member.durable().set.faulty() + 1);
+        self.batches.restart_timeouts(
+            self.member
+                .now()
+                .plus(self.member.config().request_timeout_ms),
+        );
         self.member.push(Output::Epoch(set));
         self.batch_handler().repeat_stored();
         // The new validator set needs this replica's archived height.

@@ -60,7 +60,12 @@ impl Rbft {
         }
     }
 
-    pub(crate) fn take_checkpoint(&mut self, from: &PublicKey, vote: SignedVote, persisted: Sequence) {
+    pub(crate) fn take_checkpoint(
+        &mut self,
+        from: &PublicKey,
+        vote: SignedVote,
+        persisted: Sequence,
+    ) {
         if vote.vote.epoch > self.epoch() {
             return self.recovery_handler().record_later_epoch(vote.seat);
         }
@@ -88,25 +93,45 @@ impl Rbft {
 
     /// Applies one entry of a peer's `Pqc` response.
     pub(super) fn take_pqc(&mut self, entry: PqcEntry) {
-        let PqcEntry { proposal, committed, proposed, votes } = entry;
+        let PqcEntry {
+            proposal,
+            committed,
+            proposed,
+            votes,
+        } = entry;
         if let Some(certificate) = committed {
             if certificate.vote.epoch == self.epoch() {
-                self.vote_handler().commit_block(Committed { proposal, certificate });
+                self.vote_handler().commit_block(Committed {
+                    proposal,
+                    certificate,
+                });
             }
             return;
         }
         if injected!(self.member, UnauthenticatedPqc) {
             // Injected bug: treats a single commit vote as a certificate.
-            if let Some(vote) = votes.iter().find(|v| v.vote.kind == VoteKind::Commit).copied() {
-                let certificate =
-                    Certificate { vote: vote.vote, signers: Vec::new(), signatures: Vec::new() };
-                self.vote_handler().commit_block(Committed { proposal, certificate });
+            if let Some(vote) = votes
+                .iter()
+                .find(|v| v.vote.kind == VoteKind::Commit)
+                .copied()
+            {
+                let certificate = Certificate {
+                    vote: vote.vote,
+                    signers: Vec::new(),
+                    signatures: Vec::new(),
+                };
+                self.vote_handler().commit_block(Committed {
+                    proposal,
+                    certificate,
+                });
             }
             return;
         }
         if let Some(vote) = proposed {
             self.propose_handler().take(proposal, vote);
         }
-        votes.into_iter().for_each(|vote| self.vote_handler().take(vote));
+        votes
+            .into_iter()
+            .for_each(|vote| self.vote_handler().take(vote));
     }
 }

@@ -63,7 +63,10 @@ impl Rbft {
     }
 
     pub(crate) fn archive_handler(&mut self) -> ArchiveHandler<'_> {
-        ArchiveHandler { member: &mut self.member, archive: &mut self.archive }
+        ArchiveHandler {
+            member: &mut self.member,
+            archive: &mut self.archive,
+        }
     }
 
     pub(crate) fn view_handler(&mut self) -> ViewHandler<'_> {

@@ -90,7 +90,11 @@ impl Rbft {
     pub fn step(&mut self, now: Time, input: Input) -> Vec<Output> {
         self.member.advance_to(now);
         match input {
-            Input::Start { secret, change, batches } => self.start(secret, change, batches),
+            Input::Start {
+                secret,
+                change,
+                batches,
+            } => self.start(secret, change, batches),
             Input::Tick => self.tick(),
             Input::Message(verified) => {
                 let (from, message, digest) = verified.into_parts();
@@ -107,15 +111,23 @@ impl Rbft {
                     self.tally_view_changes();
                 }
             }
-            Input::Executed { sequence, state, change, done } => {
-                done.iter().for_each(|batch| self.batches.mark_executed(batch, sequence));
+            Input::Executed {
+                sequence,
+                state,
+                change,
+                done,
+            } => {
+                done.iter()
+                    .for_each(|batch| self.batches.mark_executed(batch, sequence));
                 self.on_executed(sequence, state, change);
             }
             Input::Archived(sequence) => self.on_archived(sequence),
             Input::VotesLost(nonce) => self.member.persist(Record::Amnesia(nonce)),
-            Input::StateSynced { certificate, change, done } => {
-                self.on_state_synced(certificate, change, &done)
-            }
+            Input::StateSynced {
+                certificate,
+                change,
+                done,
+            } => self.on_state_synced(certificate, change, &done),
         }
         self.make_progress();
         self.member.take_outputs()
@@ -132,19 +144,32 @@ impl Rbft {
             Message::PrePrepare { proposal, vote } => self.propose_handler().take(proposal, vote),
             Message::Prepare(vote) | Message::Commit(vote) => self.vote_handler().take(vote),
             Message::Checkpoint { vote, persisted } => self.take_checkpoint(&from, vote, persisted),
-            Message::Archived { epoch, persisted } => {
-                self.archive_handler().record_height(&from, epoch, persisted)
-            }
+            Message::Archived { epoch, persisted } => self
+                .archive_handler()
+                .record_height(&from, epoch, persisted),
             Message::ViewChange(change) => self.take_view_change(&from, change),
             Message::NewView(new_view) => self.take_new_view(new_view),
-            Message::Negotiate { nonce, epoch, view } => self.answer_handler(from).view(nonce, epoch, view),
-            Message::Negotiated { nonce, epoch, new_view } => {
-                if let Some(newest) = self.recovery_handler().negotiated(from, nonce, epoch, new_view) {
+            Message::Negotiate { nonce, epoch, view } => {
+                self.answer_handler(from).view(nonce, epoch, view)
+            }
+            Message::Negotiated {
+                nonce,
+                epoch,
+                new_view,
+            } => {
+                if let Some(newest) = self
+                    .recovery_handler()
+                    .negotiated(from, nonce, epoch, new_view)
+                {
                     self.take_new_view(newest);
                 }
             }
             Message::RecoveryInit { nonce, epoch } => self.answer_handler(from).place(nonce, epoch),
-            Message::Recovery { nonce, stable, executed: _ } => self.located(from, nonce, stable),
+            Message::Recovery {
+                nonce,
+                stable,
+                executed: _,
+            } => self.located(from, nonce, stable),
             Message::FetchPqc { from: first, to } => self.answer_handler(from).pqc(first, to),
             Message::Pqc(entries) => entries.into_iter().for_each(|entry| self.take_pqc(entry)),
         }
@@ -158,7 +183,9 @@ impl Rbft {
         }
         let touched = self.log.touched();
         let mut votes = self.vote_handler();
-        touched.into_iter().for_each(|sequence| votes.advance(sequence));
+        touched
+            .into_iter()
+            .for_each(|sequence| votes.advance(sequence));
         votes.execute();
         self.propose_handler().propose();
     }
@@ -182,11 +209,26 @@ impl Rbft {
         };
         // Batch timeouts are suspended while the chain waits for the archive, since the primary is not at
         // fault.
-        let overdue =
-            || self.batches.deadline().map(|at| at.max(self.timers.forward.at().unwrap_or_default()));
-        let batches = if self.is_waiting_for_the_archive() { None } else { overdue() };
-        let timers = [self.timers.resend.at(), self.timers.progress.at(), self.idle_deadline()];
-        timers.into_iter().chain([changing, batches]).flatten().min()
+        let overdue = || {
+            self.batches
+                .deadline()
+                .map(|at| at.max(self.timers.forward.at().unwrap_or_default()))
+        };
+        let batches = if self.is_waiting_for_the_archive() {
+            None
+        } else {
+            overdue()
+        };
+        let timers = [
+            self.timers.resend.at(),
+            self.timers.progress.at(),
+            self.idle_deadline(),
+        ];
+        timers
+            .into_iter()
+            .chain([changing, batches])
+            .flatten()
+            .min()
     }
 
     /// Returns when an idle primary should propose an empty block, or `None` if none is needed or it is
@@ -194,8 +236,14 @@ impl Rbft {
     fn idle_deadline(&self) -> Option<Time> {
         let (member, executed) = (&self.member, self.execution.executed());
         let proposes = self.present.is_active() && member.is_primary() && self.takes_part();
-        let short = self.agenda.is_short_of_a_boundary(member, executed, self.archive.own());
-        let wanted = if short { Some(member.now()) } else { self.agenda.wake_at() };
+        let short = self
+            .agenda
+            .is_short_of_a_boundary(member, executed, self.archive.own());
+        let wanted = if short {
+            Some(member.now())
+        } else {
+            self.agenda.wake_at()
+        };
         let at = wanted?.max(self.proposer.idle_until(member.config()));
         (proposes && at > member.now() && self.proposer.has_all_executed(executed)).then_some(at)
     }
@@ -257,7 +305,8 @@ impl Rbft {
     /// Whether the replica may vote: it is in the validator set, has its vote log, has located the chain
     /// since startup, and has not diverged.
     pub fn takes_part(&self) -> bool {
-        let silent = self.member.durable().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
+        let silent =
+            self.member.durable().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
         self.member.seat().is_some()
             && !silent
             && !self.checkpoints.has_diverged()
@@ -287,7 +336,11 @@ impl Rbft {
 
     /// Returns the total number of entries in all tables, to check the memory bound.
     pub fn size(&self) -> usize {
-        let votes: usize = self.log.slots().map(|s| s.prepares.len() + s.commits.len() + 1).sum();
+        let votes: usize = self
+            .log
+            .slots()
+            .map(|s| s.prepares.len() + s.commits.len() + 1)
+            .sum();
         let checkpoints: usize = self.checkpoints.votes().map(BTreeMap::len).sum();
         votes
             + checkpoints
@@ -305,7 +358,11 @@ impl Rbft {
     /// Whether the chain is paused because the archive lags by `archive_bound` blocks. It waits rather than
     /// risk losing a block.
     pub fn is_waiting_for_the_archive(&self) -> bool {
-        self.execution.executed().next() > self.archive.agreed().plus(self.member.config().archive_bound)
+        self.execution.executed().next()
+            > self
+                .archive
+                .agreed()
+                .plus(self.member.config().archive_bound)
     }
 
     /// Returns the last sequence of this epoch, if a validator set change is pending.
@@ -317,7 +374,10 @@ impl Rbft {
     /// certified checkpoint whose state it does not have yet (PBFT section 4.4: min-s becomes h). Those
     /// sequences are decided, so a new vote could only help a conflicting proposal.
     fn voting_floor(&self) -> Sequence {
-        let ahead = self.checkpoints.ahead().map_or(Sequence(0), |c| c.vote.sequence);
+        let ahead = self
+            .checkpoints
+            .ahead()
+            .map_or(Sequence(0), |c| c.vote.sequence);
         self.member.durable().low().max(ahead)
     }
 
@@ -326,10 +386,17 @@ impl Rbft {
     pub(crate) fn high(&self) -> Sequence {
         let window = self.member.high_water_mark();
         let end = self.epoch_end().unwrap_or(Sequence(u64::MAX));
-        let archive = self.archive.agreed().plus(self.member.config().archive_bound);
+        let archive = self
+            .archive
+            .agreed()
+            .plus(self.member.config().archive_bound);
         // `u64::MAX` has no successor, so a primary that proposed up to it would loop forever.
         let last = Sequence(u64::MAX - 1);
         let enforced = !injected!(self.member, WindowNotEnforced);
-        if enforced { window.min(end).min(archive).min(last) } else { last }
+        if enforced {
+            window.min(end).min(archive).min(last)
+        } else {
+            last
+        }
     }
 }

@@ -9,12 +9,21 @@ use crate::io::{Output, SetChange};
 
 impl Rbft {
     /// Handles `Input::Executed`, and votes for a checkpoint if the block has one.
-    pub(super) fn on_executed(&mut self, sequence: Sequence, state: Digest, change: Option<SetChange>) {
+    pub(super) fn on_executed(
+        &mut self,
+        sequence: Sequence,
+        state: Digest,
+        change: Option<SetChange>,
+    ) {
         if sequence != self.execution.executed().next() {
             return;
         }
         self.execution.reach(sequence);
-        self.timers.look.set(self.member.now().plus(2 * self.member.config().request_timeout_ms));
+        self.timers.look.set(
+            self.member
+                .now()
+                .plus(2 * self.member.config().request_timeout_ms),
+        );
         self.timers.progress.stop();
         self.present.on_progress();
         self.recovery.on_progress();
@@ -43,7 +52,8 @@ impl Rbft {
         self.execution.reach(sequence);
         self.proposer.skip_to(sequence.next());
         self.checkpoints.put_state(sequence, digest);
-        done.iter().for_each(|batch| self.batches.mark_executed(batch, sequence));
+        done.iter()
+            .for_each(|batch| self.batches.mark_executed(batch, sequence));
         self.end_epoch_for(change);
         self.recovery.on_reached(sequence);
         self.make_stable(certificate);
@@ -80,7 +90,11 @@ impl Rbft {
             return self.make_stable(certificate);
         }
         self.checkpoints.certified_ahead(certificate);
-        self.timers.progress.set_by(self.member.now().plus(self.member.config().request_timeout_ms));
+        self.timers.progress.set_by(
+            self.member
+                .now()
+                .plus(self.member.config().request_timeout_ms),
+        );
         self.sync_if_beyond_window();
     }
 
@@ -89,7 +103,12 @@ impl Rbft {
     /// behind.
     fn sync_if_beyond_window(&mut self) {
         let end = self.member.high_water_mark();
-        if self.recovery.step().is_none() && self.checkpoints.ahead().is_some_and(|c| c.vote.sequence > end) {
+        if self.recovery.step().is_none()
+            && self
+                .checkpoints
+                .ahead()
+                .is_some_and(|c| c.vote.sequence > end)
+        {
             self.recovery_handler().update();
         }
     }
@@ -108,7 +127,11 @@ impl Rbft {
         match self.checkpoints.state_at(sequence) {
             Some(ours) if ours != theirs => {
                 if self.checkpoints.diverge() {
-                    self.member.push(Output::Diverged { sequence, ours, theirs });
+                    self.member.push(Output::Diverged {
+                        sequence,
+                        ours,
+                        theirs,
+                    });
                 }
                 return;
             }

@@ -10,7 +10,9 @@ impl Rbft {
     pub(super) fn tick(&mut self) {
         let now = self.member.now();
         let next = now.plus(self.timeout());
-        if let Phase::Changing { deadline: Some(deadline) } = self.present.phase()
+        if let Phase::Changing {
+            deadline: Some(deadline),
+        } = self.present.phase()
             && deadline <= now
         {
             self.change_view(self.view().next(), ViewCause::Late);
@@ -19,7 +21,9 @@ impl Rbft {
             match self.batch_handler().forward_overdue(next) {
                 // Check whether this replica is lagging. Otherwise it would blame the primary and start a
                 // view change that no other replica joins.
-                Overdue::Forwarded if self.present.is_active() && self.recovery.step().is_none() => {
+                Overdue::Forwarded
+                    if self.present.is_active() && self.recovery.step().is_none() =>
+                {
                     self.recovery_handler().locate(false);
                 }
                 Overdue::PassedOver if self.checkpoints.ahead().is_none() => {
@@ -32,7 +36,9 @@ impl Rbft {
             self.stalled();
         }
         if self.timers.resend.is_due(now) {
-            self.timers.resend.set(now.plus(self.member.config().resend_ms));
+            self.timers
+                .resend
+                .set(now.plus(self.member.config().resend_ms));
             self.resend();
         }
     }
@@ -46,7 +52,9 @@ impl Rbft {
 
     /// Handles a progress timeout: a block was expected, but none was executed.
     fn stalled(&mut self) {
-        self.timers.progress.set(self.member.now().plus(self.timeout()));
+        self.timers
+            .progress
+            .set(self.member.now().plus(self.timeout()));
         if self.checkpoints.ahead().is_some() {
             return self.recovery_handler().update();
         }
@@ -54,7 +62,10 @@ impl Rbft {
         if self.execution.is_busy() {
             return;
         }
-        let open = self.log.slots().any(|s| s.proposal.is_some() && !s.committed);
+        let open = self
+            .log
+            .slots()
+            .any(|s| s.proposal.is_some() && !s.committed);
         let due = self.needs_block() || open || self.has_gap();
         if !due || self.is_waiting_for_the_archive() {
             return self.timers.progress.stop();
@@ -74,11 +85,15 @@ impl Rbft {
     fn has_gap(&self) -> bool {
         let next = self.execution.handed_out().next();
         let committed = &self.member.durable().committed;
-        committed.range(next..).next().is_some_and(|(sequence, _)| *sequence != next)
+        committed
+            .range(next..)
+            .next()
+            .is_some_and(|(sequence, _)| *sequence != next)
     }
 
     fn needs_block(&self) -> bool {
-        self.agenda.needs_block(&self.member, self.execution.executed(), self.archive.own())
+        self.agenda
+            .needs_block(&self.member, self.execution.executed(), self.archive.own())
     }
 
     /// Retransmits messages that may have been lost.
@@ -103,7 +118,8 @@ impl Rbft {
             self.timers.progress.start(now.plus(self.timeout()));
         }
         self.propose_handler().repeat();
-        let at_its_beginning = self.execution.executed() == self.member.durable().base && self.epoch().0 > 0;
+        let at_its_beginning =
+            self.execution.executed() == self.member.durable().base && self.epoch().0 > 0;
         let untold = !self.checkpoints.is_empty();
         if untold || self.is_waiting_for_the_archive() || at_its_beginning {
             self.repeat_checkpoint();
@@ -111,7 +127,9 @@ impl Rbft {
         if let Some(nonce) = self.member.durable().amnesia
             && self.timers.rejoin.is_due(now)
         {
-            self.timers.rejoin.set(now.plus(self.member.config().request_timeout_ms));
+            self.timers
+                .rejoin
+                .set(now.plus(self.member.config().request_timeout_ms));
             self.member.push(Output::Rejoin(nonce));
         }
     }

@@ -63,9 +63,20 @@ impl Agenda {
 
     /// Whether an idle chain must produce a block: to reach a checkpoint or the end of the epoch, or because
     /// a scheduled time has come. Backups allow `drift_ms` extra, since the primary's clock may be behind.
-    pub(crate) fn needs_block(&self, member: &Member, executed: Sequence, archived: Sequence) -> bool {
-        let drift = if member.is_primary() { 0 } else { member.config().drift_ms };
+    pub(crate) fn needs_block(
+        &self,
+        member: &Member,
+        executed: Sequence,
+        archived: Sequence,
+    ) -> bool {
+        let drift = if member.is_primary() {
+            0
+        } else {
+            member.config().drift_ms
+        };
         self.is_short_of_a_boundary(member, executed, archived)
-            || self.wake_at.is_some_and(|at| at.plus(drift) <= member.now())
+            || self
+                .wake_at
+                .is_some_and(|at| at.plus(drift) <= member.now())
     }
 }

@@ -17,7 +17,11 @@ pub(crate) struct Archive {
 impl Archive {
     /// Starts with this replica's own archived height and no reports.
     pub(crate) fn new(own: Sequence) -> Self {
-        Self { own, heard: BTreeMap::new(), agreed: Sequence(0) }
+        Self {
+            own,
+            heard: BTreeMap::new(),
+            agreed: Sequence(0),
+        }
     }
 
     /// Returns the height up to which this replica has seen the chain archived.
@@ -32,7 +36,10 @@ impl Archive {
 
     /// Builds the message that reports this replica's archived height.
     pub(crate) fn report(&self, epoch: Epoch) -> Message {
-        Message::Archived { epoch, persisted: self.own }
+        Message::Archived {
+            epoch,
+            persisted: self.own,
+        }
     }
 
     /// Raises this replica's archived height. Returns false if it did not increase.
@@ -60,8 +67,10 @@ impl Archive {
     /// Sets the agreed height to the (F + 1)-th highest report, which at least one correct validator has
     /// reached.
     fn count(&mut self, set: &ValidatorSet) {
-        let mut heights: Vec<Sequence> =
-            set.seats().map(|seat| self.heard.get(&seat).copied().unwrap_or_default()).collect();
+        let mut heights: Vec<Sequence> = set
+            .seats()
+            .map(|seat| self.heard.get(&seat).copied().unwrap_or_default())
+            .collect();
         heights.sort_unstable_by(|a, b| b.cmp(a));
         self.agreed = heights.get(set.faulty()).copied().unwrap_or_default();
     }

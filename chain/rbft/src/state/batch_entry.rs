@@ -57,7 +57,16 @@ impl BatchEntry {
     pub(crate) fn new(account: Account, turn: u64) -> Self {
         let (waiting, never) = (Waiting::Fresh, Time(u64::MAX));
         let (stored, free, done) = (false, false, None);
-        Self { account, turn, stored, waiting, since: never, deadline: never, free, done }
+        Self {
+            account,
+            turn,
+            stored,
+            waiting,
+            since: never,
+            deadline: never,
+            free,
+            done,
+        }
     }
 
     /// Whether the batch is on disk and not yet committed.
@@ -104,16 +113,37 @@ pub(crate) struct Tables {
 impl Tables {
     /// Updates the indexes when a batch's entry changes from `was` to `is`. `None` means that the batch is
     /// not held.
-    pub(crate) fn moved(&mut self, digest: Digest, was: Option<&BatchEntry>, is: Option<&BatchEntry>) {
-        let both = |key: fn(&BatchEntry) -> Option<AccountEntry>| (was.and_then(key), is.and_then(key));
+    pub(crate) fn moved(
+        &mut self,
+        digest: Digest,
+        was: Option<&BatchEntry>,
+        is: Option<&BatchEntry>,
+    ) {
+        let both =
+            |key: fn(&BatchEntry) -> Option<AccountEntry>| (was.and_then(key), is.and_then(key));
         reorder(&mut self.open, digest, both(BatchEntry::open));
         reorder(&mut self.ready, digest, both(BatchEntry::ready));
-        replace(&mut self.due, digest, (was.and_then(BatchEntry::due), is.and_then(BatchEntry::due)));
-        replace(&mut self.over, digest, (was.and_then(BatchEntry::over), is.and_then(BatchEntry::over)));
+        replace(
+            &mut self.due,
+            digest,
+            (was.and_then(BatchEntry::due), is.and_then(BatchEntry::due)),
+        );
+        replace(
+            &mut self.over,
+            digest,
+            (
+                was.and_then(BatchEntry::over),
+                is.and_then(BatchEntry::over),
+            ),
+        );
     }
 }
 
-fn reorder(turns: &mut Turns, digest: Digest, (was, is): (Option<AccountEntry>, Option<AccountEntry>)) {
+fn reorder(
+    turns: &mut Turns,
+    digest: Digest,
+    (was, is): (Option<AccountEntry>, Option<AccountEntry>),
+) {
     if was == is {
         return;
     }
@@ -130,7 +160,11 @@ fn reorder(turns: &mut Turns, digest: Digest, (was, is): (Option<AccountEntry>, 
     }
 }
 
-fn replace<K: Ord>(table: &mut BTreeMap<K, Digest>, digest: Digest, (was, is): (Option<K>, Option<K>)) {
+fn replace<K: Ord>(
+    table: &mut BTreeMap<K, Digest>,
+    digest: Digest,
+    (was, is): (Option<K>, Option<K>),
+) {
     if was == is {
         return;
     }

@@ -49,7 +49,16 @@ impl Batches {
     pub(crate) fn new(enough: usize) -> Self {
         let (held, tables, turns) = (BTreeMap::new(), Tables::default(), 0);
         let (reports, late) = (Reports::default(), BTreeMap::new());
-        Self { held, tables, turns, reports, enough, late, tries: 0, rounds: 0 }
+        Self {
+            held,
+            tables,
+            turns,
+            reports,
+            enough,
+            late,
+            tries: 0,
+            rounds: 0,
+        }
     }
 
     /// Accepts a new batch if `account` has fewer than `room` uncommitted batches. The caller must store it
@@ -78,7 +87,13 @@ impl Batches {
     }
 
     /// Registers a batch found on disk at startup, ignoring quotas.
-    pub(crate) fn found(&mut self, digest: Digest, own: Option<PublicKey>, now: Time, deadline: Time) {
+    pub(crate) fn found(
+        &mut self,
+        digest: Digest,
+        own: Option<PublicKey>,
+        now: Time,
+        deadline: Time,
+    ) {
         if !self.held.contains_key(&digest) {
             self.hold(digest, own.map_or(Account::Found, Account::Made));
             self.stored(&digest, now, deadline);
@@ -93,7 +108,9 @@ impl Batches {
     }
 
     fn change(&mut self, digest: &Digest, change: impl FnOnce(&mut BatchEntry)) {
-        let Some(held) = self.held.get_mut(digest) else { return };
+        let Some(held) = self.held.get_mut(digest) else {
+            return;
+        };
         let was = *held;
         change(held);
         self.tables.moved(*digest, Some(&was), Some(held));
@@ -102,7 +119,9 @@ impl Batches {
     /// Marks a batch as stored and starts its timeout. Returns its account, or `None` if it is no longer
     /// held.
     pub(crate) fn stored(&mut self, digest: &Digest, now: Time, deadline: Time) -> Option<Account> {
-        self.change(digest, |held| (held.stored, held.since, held.deadline) = (true, now, deadline));
+        self.change(digest, |held| {
+            (held.stored, held.since, held.deadline) = (true, now, deadline)
+        });
         let account = self.held.get(digest)?.account;
         // The batch may have arrived after its block was committed.
         if let Some(sequence) = self.late.remove(digest) {
@@ -114,7 +133,9 @@ impl Batches {
     /// Recomputes whether a batch is ready to be proposed: enough validators have it, and no proposal in the
     /// current view lists it.
     pub(crate) fn refresh_ready(&mut self, digest: &Digest, log: &Log) {
-        let Some(held) = self.held.get(digest).filter(|held| held.waits()) else { return };
+        let Some(held) = self.held.get(digest).filter(|held| held.waits()) else {
+            return;
+        };
         let free = self.reports.count(digest) + 1 >= self.enough && !log.lists(digest);
         if held.free != free {
             self.change(digest, |held| held.free = free);
@@ -128,7 +149,11 @@ impl Batches {
 
     /// Marks a batch as executed: all its transactions were executed at or before `at`.
     pub(crate) fn mark_executed(&mut self, digest: &Digest, at: Sequence) {
-        if self.held.get(digest).is_some_and(|held| held.done.is_none()) {
+        if self
+            .held
+            .get(digest)
+            .is_some_and(|held| held.done.is_none())
+        {
             self.mark_done(digest, at);
         }
     }
@@ -220,7 +245,11 @@ impl Batches {
 
     /// Returns the batches committed at or below `up_to`.
     pub(crate) fn over(&self, up_to: Sequence) -> Vec<Digest> {
-        self.tables.over.range(..=(up_to, u64::MAX)).map(|(_, digest)| *digest).collect()
+        self.tables
+            .over
+            .range(..=(up_to, u64::MAX))
+            .map(|(_, digest)| *digest)
+            .collect()
     }
 
     /// Prunes the commit sequences of late batches up to a stable checkpoint.
@@ -230,7 +259,12 @@ impl Batches {
 
     /// Returns the stored batches that were accepted over quota for a proposal.
     pub(crate) fn lent(&self) -> Vec<Digest> {
-        let lent = self.tables.open.get(&Account::Lent).into_iter().flat_map(BTreeMap::values);
+        let lent = self
+            .tables
+            .open
+            .get(&Account::Lent)
+            .into_iter()
+            .flat_map(BTreeMap::values);
         lent.filter(|digest| self.has(digest)).copied().collect()
     }
 
@@ -263,7 +297,10 @@ impl Batches {
 
     /// Returns the stored, uncommitted batches.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &Digest> {
-        self.held.iter().filter(|(_, held)| held.waits()).map(|(digest, _)| digest)
+        self.held
+            .iter()
+            .filter(|(_, held)| held.waits())
+            .map(|(digest, _)| digest)
     }
 
     /// Returns up to `most` overdue batches, round-robin over the accounts and oldest first, and moves their
@@ -277,11 +314,16 @@ impl Batches {
         }
         let mut overdue = Vec::new();
         for open in self.tables.open.values() {
-            let waiting = open.values().filter_map(|digest| Some((digest, self.held.get(digest)?)));
+            let waiting = open
+                .values()
+                .filter_map(|digest| Some((digest, self.held.get(digest)?)));
             let waiting = waiting.filter(|(_, held)| held.waits()).enumerate();
-            let late = waiting.filter(|(_, (_, held))| held.deadline <= now).enumerate();
-            overdue
-                .extend(late.map(|(turn, (place, (digest, held)))| (turn, held.since, *digest, place == 0)));
+            let late = waiting
+                .filter(|(_, (_, held))| held.deadline <= now)
+                .enumerate();
+            overdue.extend(
+                late.map(|(turn, (place, (digest, held)))| (turn, held.since, *digest, place == 0)),
+            );
         }
         overdue.sort_unstable();
         overdue.truncate(most);
@@ -289,7 +331,11 @@ impl Batches {
         for (_, _, digest, first) in overdue {
             self.change(&digest, |held| {
                 passed_over.push((digest, first && held.waiting == Waiting::First));
-                held.waiting = if first { Waiting::First } else { Waiting::Forwarded };
+                held.waiting = if first {
+                    Waiting::First
+                } else {
+                    Waiting::Forwarded
+                };
                 held.deadline = next;
             });
         }
@@ -300,21 +346,34 @@ impl Batches {
     pub(crate) fn new_epoch(&mut self, enough: usize) {
         self.enough = enough;
         self.reports.clear();
-        let ready: Vec<Digest> = self.tables.ready.values().flat_map(BTreeMap::values).copied().collect();
-        ready.iter().for_each(|digest| self.change(digest, |held| held.free = false));
+        let ready: Vec<Digest> = self
+            .tables
+            .ready
+            .values()
+            .flat_map(BTreeMap::values)
+            .copied()
+            .collect();
+        ready
+            .iter()
+            .for_each(|digest| self.change(digest, |held| held.free = false));
     }
 
     /// Restarts the timeout of every waiting batch for a new primary.
     pub(crate) fn restart_timeouts(&mut self, deadline: Time) {
         let waiting: Vec<Digest> = self.tables.due.values().copied().collect();
         for digest in waiting {
-            self.change(&digest, |held| (held.waiting, held.deadline) = (Waiting::Fresh, deadline));
+            self.change(&digest, |held| {
+                (held.waiting, held.deadline) = (Waiting::Fresh, deadline)
+            });
         }
     }
 
     /// Returns the earliest deadline of a waiting batch.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.tables.due.first_key_value().map(|((deadline, _), _)| *deadline)
+        self.tables
+            .due
+            .first_key_value()
+            .map(|((deadline, _), _)| *deadline)
     }
 
     /// Returns the total number of entries, to check the memory bound.
@@ -327,7 +386,11 @@ impl Batches {
     #[cfg(feature = "testing")]
     pub(crate) fn held_for(&self, key: &PublicKey) -> usize {
         let accounts = [Account::Made(*key), Account::Forwarded(*key)];
-        accounts.iter().filter_map(|account| self.tables.open.get(account)).map(BTreeMap::len).sum()
+        accounts
+            .iter()
+            .filter_map(|account| self.tables.open.get(account))
+            .map(BTreeMap::len)
+            .sum()
     }
 
     /// Returns the number of batches that this validator is recorded as having reported.
@@ -347,6 +410,9 @@ impl Batches {
         if tables == self.tables {
             return self.reports.recount();
         }
-        Err(format!("the batch indexes are {:?}, but should be {tables:?}", self.tables))
+        Err(format!(
+            "the batch indexes are {:?}, but should be {tables:?}",
+            self.tables
+        ))
     }
 }

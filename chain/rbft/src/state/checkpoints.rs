@@ -42,24 +42,47 @@ impl Checkpoints {
                 }
                 !votes.is_empty()
             });
-            if self.votes.range(sequence.next()..).any(|(_, votes)| votes.contains_key(&seat)) {
+            if self
+                .votes
+                .range(sequence.next()..)
+                .any(|(_, votes)| votes.contains_key(&seat))
+            {
                 return None;
             }
         }
-        Some(*self.votes.entry(sequence).or_default().entry(seat).or_insert(vote))
+        Some(
+            *self
+                .votes
+                .entry(sequence)
+                .or_default()
+                .entry(seat)
+                .or_insert(vote),
+        )
     }
 
     /// Adds this replica's own vote, replacing an earlier one at the same sequence.
     pub(crate) fn add_own(&mut self, vote: SignedVote) {
-        self.votes.entry(vote.vote.sequence).or_default().insert(vote.seat, vote);
+        self.votes
+            .entry(vote.vote.sequence)
+            .or_default()
+            .insert(vote.seat, vote);
     }
 
     /// Builds a certificate from `quorum` matching votes at `sequence`, for a set of `size` validators.
-    pub(crate) fn certificate(&self, sequence: Sequence, quorum: usize, size: usize) -> Option<Certificate> {
+    pub(crate) fn certificate(
+        &self,
+        sequence: Sequence,
+        quorum: usize,
+        size: usize,
+    ) -> Option<Certificate> {
         let all: Vec<SignedVote> = self.votes.get(&sequence)?.values().copied().collect();
         all.iter().find_map(|vote| {
             let alike = all.iter().filter(|other| other.vote == vote.vote).count();
-            if alike >= quorum { Certificate::gather(quorum, size, vote.vote, &all) } else { None }
+            if alike >= quorum {
+                Certificate::gather(quorum, size, vote.vote, &all)
+            } else {
+                None
+            }
         })
     }
 
@@ -80,7 +103,9 @@ impl Checkpoints {
 
     /// Returns the latest recorded state digest and its sequence.
     pub(crate) fn newest_state(&self) -> Option<(Sequence, Digest)> {
-        self.states.last_key_value().map(|(sequence, state)| (*sequence, *state))
+        self.states
+            .last_key_value()
+            .map(|(sequence, state)| (*sequence, *state))
     }
 
     /// Whether there are no votes or state digests above the stable checkpoint.
@@ -91,7 +116,11 @@ impl Checkpoints {
     /// Records a certified checkpoint that execution has not reached. Keeps only the highest.
     pub(crate) fn certified_ahead(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
-        if self.ahead.as_ref().is_none_or(|known| known.vote.sequence < sequence) {
+        if self
+            .ahead
+            .as_ref()
+            .is_none_or(|known| known.vote.sequence < sequence)
+        {
             self.ahead = Some(certificate);
         }
     }
@@ -103,7 +132,8 @@ impl Checkpoints {
 
     /// Removes and returns the pending certificate if execution has reached it.
     pub(crate) fn take_reached(&mut self, executed: Sequence) -> Option<Certificate> {
-        self.ahead.take_if(|certificate| certificate.vote.sequence <= executed)
+        self.ahead
+            .take_if(|certificate| certificate.vote.sequence <= executed)
     }
 
     /// Discards the votes and state digests at or below a stable checkpoint.

@@ -13,7 +13,10 @@ pub(crate) struct Execution {
 impl Execution {
     /// Starts from the state after block `executed`.
     pub(crate) fn new(executed: Sequence) -> Self {
-        Self { executed, handed_out: executed }
+        Self {
+            executed,
+            handed_out: executed,
+        }
     }
 
     /// Returns the last executed sequence.

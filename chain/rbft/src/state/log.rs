@@ -47,7 +47,9 @@ impl Log {
 
     /// Iterates over the proposals in order of sequence.
     pub(crate) fn proposals(&self) -> impl Iterator<Item = &Proposal> {
-        self.slots().filter_map(|slot| slot.proposal.as_ref()).map(|(_, proposal)| proposal)
+        self.slots()
+            .filter_map(|slot| slot.proposal.as_ref())
+            .map(|(_, proposal)| proposal)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -61,7 +63,8 @@ impl Log {
 
     /// Whether the log has a proposal at `sequence`.
     pub(crate) fn has_proposal(&self, sequence: Sequence) -> bool {
-        self.get(sequence).is_some_and(|slot| slot.proposal.is_some())
+        self.get(sequence)
+            .is_some_and(|slot| slot.proposal.is_some())
     }
 
     /// Sets the proposal at its sequence, and returns the previous one. There may be one if another process
@@ -70,7 +73,9 @@ impl Log {
         let sequence = proposal.sequence;
         let slot = self.slots.entry(sequence).or_default();
         let before = slot.proposal.take().map(|(_, before)| before);
-        before.iter().for_each(|before| self.listed.remove(before, sequence));
+        before
+            .iter()
+            .for_each(|before| self.listed.remove(before, sequence));
         self.listed.add(&proposal, sequence);
         slot.proposal = Some((digest, proposal));
         self.touched.insert(sequence);
@@ -81,7 +86,11 @@ impl Log {
     pub(crate) fn add(&mut self, vote: SignedVote) -> SignedVote {
         let sequence = vote.vote.sequence;
         let slot = self.slots.entry(sequence).or_default();
-        let votes = if vote.vote.kind == VoteKind::Commit { &mut slot.commits } else { &mut slot.prepares };
+        let votes = if vote.vote.kind == VoteKind::Commit {
+            &mut slot.commits
+        } else {
+            &mut slot.prepares
+        };
         self.touched.insert(sequence);
         *votes.entry(vote.seat).or_insert(vote)
     }
@@ -121,7 +130,8 @@ impl Log {
     #[cfg(feature = "testing")]
     pub(crate) fn recount(&self) -> bool {
         let mut listed = Listed::default();
-        self.proposals().for_each(|proposal| listed.add(proposal, proposal.sequence));
+        self.proposals()
+            .for_each(|proposal| listed.add(proposal, proposal.sequence));
         listed == self.listed
     }
 

@@ -165,7 +165,11 @@ impl Member {
     /// Returns the quorum size.
     pub(crate) fn quorum(&self) -> usize {
         let set = &self.durable.set;
-        if injected!(self, SmallQuorum) { 2 * set.faulty() } else { set.quorum() }
+        if injected!(self, SmallQuorum) {
+            2 * set.faulty()
+        } else {
+            set.quorum()
+        }
     }
 
     /// Returns the high water mark (H in PBFT section 4.3). Prepare and commit votes above it are discarded.
@@ -181,7 +185,13 @@ impl Member {
         sequence: Sequence,
         digest: Digest,
     ) -> Option<SignedVote> {
-        let vote = Vote { epoch: self.epoch(), kind, view, sequence, digest };
+        let vote = Vote {
+            epoch: self.epoch(),
+            kind,
+            view,
+            sequence,
+            digest,
+        };
         Some(vote.sign(&self.chain, self.seat?, &*self.signer))
     }
 
@@ -192,7 +202,10 @@ impl Member {
     /// Returns the proposal and prepare vote persisted for `sequence` in the current view, even from before a
     /// restart.
     pub(crate) fn voted_before(&self, sequence: Sequence) -> Option<&(Proposal, SignedVote)> {
-        self.durable.accepted.get(&sequence).filter(|(_, vote)| vote.vote.view == self.view())
+        self.durable
+            .accepted
+            .get(&sequence)
+            .filter(|(_, vote)| vote.vote.view == self.view())
     }
 
     /// Compares two votes of the same kind, view and sequence from one validator, and emits evidence if they
@@ -200,7 +213,11 @@ impl Member {
     pub(crate) fn check_equivocation(&mut self, first: SignedVote, second: SignedVote) {
         let seat = first.seat;
         if first.vote != second.vote && !self.equivocators.contains_key(&seat) {
-            let evidence = Evidence { seat, first, second };
+            let evidence = Evidence {
+                seat,
+                first,
+                second,
+            };
             self.equivocators.insert(seat, evidence);
             self.out.push(Output::Evidence(Box::new(evidence)));
         }

@@ -13,7 +13,10 @@ pub(crate) struct Proposer {
 impl Proposer {
     /// Creates a proposer whose first proposal is for `next`.
     pub(crate) fn new(next: Sequence) -> Self {
-        Self { next, last_at: Time(0) }
+        Self {
+            next,
+            last_at: Time(0),
+        }
     }
 
     /// Returns the sequence of the next proposal.

@@ -11,10 +11,17 @@ use crate::signature::PublicKey;
 #[derive(Debug)]
 pub(crate) enum Step {
     /// Asking the peers for the current view.
-    Negotiating { nonce: Nonce, answers: BTreeMap<PublicKey, Option<NewView>> },
+    Negotiating {
+        nonce: Nonce,
+        answers: BTreeMap<PublicKey, Option<NewView>>,
+    },
     /// Asking the peers for their stable checkpoints, at startup (`first`) or after a period without
     /// progress.
-    Locating { first: bool, nonce: Nonce, answers: BTreeMap<PublicKey, Option<Certificate>> },
+    Locating {
+        first: bool,
+        nonce: Nonce,
+        answers: BTreeMap<PublicKey, Option<Certificate>>,
+    },
     /// Waiting for the state transfer of a checkpoint.
     Updating { sequence: Sequence },
 }
@@ -44,7 +51,11 @@ impl Recovery {
         hasher.update(&self.secret.0.to_le_bytes());
         hasher.update(&self.nonces.to_le_bytes());
         let hash = hasher.finalize();
-        Nonce(hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
+        Nonce(
+            hash.as_bytes()
+                .first_chunk()
+                .map_or(0, |bytes| u64::from_le_bytes(*bytes)),
+        )
     }
 
     /// Returns the current step, if recovery is in progress.
@@ -66,12 +77,18 @@ impl Recovery {
 
     /// Whether the replica has yet to locate the chain after startup. It does not vote until then.
     pub(crate) fn is_starting_up(&self) -> bool {
-        matches!(self.step, Some(Step::Negotiating { .. } | Step::Locating { first: true, .. }))
+        matches!(
+            self.step,
+            Some(Step::Negotiating { .. } | Step::Locating { first: true, .. })
+        )
     }
 
     /// Whether the replica is waiting for recovery responses.
     pub(crate) fn is_asking(&self) -> bool {
-        matches!(self.step, Some(Step::Negotiating { .. } | Step::Locating { .. }))
+        matches!(
+            self.step,
+            Some(Step::Negotiating { .. } | Step::Locating { .. })
+        )
     }
 
     /// Whether the replica is waiting for a state transfer to `sequence` or later.

@@ -34,7 +34,9 @@ impl Reports {
 
     /// Evicts a peer's oldest reports until `limit` remain. Returns the batches whose reports were evicted.
     pub(crate) fn trim(&mut self, seat: Seat, limit: usize) -> Vec<Digest> {
-        let Some(own) = self.of_seat.get_mut(&seat) else { return Vec::new() };
+        let Some(own) = self.of_seat.get_mut(&seat) else {
+            return Vec::new();
+        };
         let many = own.len().saturating_sub(limit);
         let oldest = std::iter::from_fn(|| own.pop_first());
         let oldest: Vec<Digest> = oldest.take(many).map(|(_, digest)| digest).collect();
@@ -65,7 +67,11 @@ impl Reports {
 
     /// Returns the peers that have reported the batch.
     pub(crate) fn seats(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
-        self.of_batch.get(digest).into_iter().flat_map(BTreeMap::keys).copied()
+        self.of_batch
+            .get(digest)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
+            .copied()
     }
 
     /// Removes all reports.
@@ -89,14 +95,15 @@ impl Reports {
     /// Checks that the two indexes agree.
     #[cfg(feature = "testing")]
     pub(crate) fn recount(&self) -> Result<(), String> {
-        let by_batch = self
-            .of_batch
-            .iter()
-            .flat_map(|(digest, seats)| seats.iter().map(move |(seat, order)| (*seat, *order, *digest)));
-        let by_seat = self
-            .of_seat
-            .iter()
-            .flat_map(|(seat, own)| own.iter().map(move |(order, digest)| (*seat, *order, *digest)));
+        let by_batch = self.of_batch.iter().flat_map(|(digest, seats)| {
+            seats
+                .iter()
+                .map(move |(seat, order)| (*seat, *order, *digest))
+        });
+        let by_seat = self.of_seat.iter().flat_map(|(seat, own)| {
+            own.iter()
+                .map(move |(order, digest)| (*seat, *order, *digest))
+        });
         let mut by_batch: Vec<_> = by_batch.collect();
         by_batch.sort_unstable();
         if by_batch.iter().copied().eq(by_seat) {

@@ -64,6 +64,13 @@ impl Timers {
     /// Returns the timers for startup: all expired, except `progress`, which is stopped.
     pub(crate) fn new() -> Self {
         let (due, progress) = (Timer::DUE, Timer::OFF);
-        Self { resend: due, fetch: due, forward: due, progress, look: due, rejoin: due }
+        Self {
+            resend: due,
+            fetch: due,
+            forward: due,
+            progress,
+            look: due,
+            rejoin: due,
+        }
     }
 }

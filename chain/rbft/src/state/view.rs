@@ -44,9 +44,20 @@ pub(crate) struct PresentView {
 impl PresentView {
     /// Restores the view from durable state. The view has no votes at or below `begun_at`.
     pub(crate) fn new(view: View, is_active: bool, begun_at: Sequence) -> Self {
-        let phase = if is_active { Phase::Active } else { Phase::Changing { deadline: None } };
+        let phase = if is_active {
+            Phase::Active
+        } else {
+            Phase::Changing { deadline: None }
+        };
         let (failed, wished_away, followed) = (0, None, (0, Time(0)));
-        Self { phase, changes: ViewChanges::new(view), begun_at, failed, wished_away, followed }
+        Self {
+            phase,
+            changes: ViewChanges::new(view),
+            begun_at,
+            failed,
+            wished_away,
+            followed,
+        }
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -70,8 +81,8 @@ impl PresentView {
         let low = member.durable().low().max(self.begun_at);
         let epoch = vote.vote.epoch == member.epoch() || injected!(member, EpochNotInVote);
         let high = member.high_water_mark();
-        let within =
-            low < vote.vote.sequence && (vote.vote.sequence <= high || injected!(member, UnboundedLog));
+        let within = low < vote.vote.sequence
+            && (vote.vote.sequence <= high || injected!(member, UnboundedLog));
         epoch && vote.vote.view == member.view() && self.is_active() && within
     }
 
@@ -96,13 +107,22 @@ impl PresentView {
     pub(crate) fn has_patience_ended(&self, config: &Config, now: Time) -> bool {
         let patience = PATIENCE << self.followed_lately(config, now);
         let patience = config.request_timeout_ms.saturating_mul(patience);
-        self.wished_away.is_some_and(|since| since.plus(patience) <= now)
+        self.wished_away
+            .is_some_and(|since| since.plus(patience) <= now)
     }
 
     fn followed_lately(&self, config: &Config, now: Time) -> u32 {
         let (count, last) = self.followed;
-        let forgotten = last.plus(config.request_timeout_ms.saturating_mul(PATIENCE_RESET_AFTER));
-        if forgotten <= now { 0 } else { count.min(MAX_PATIENCE_DOUBLINGS) }
+        let forgotten = last.plus(
+            config
+                .request_timeout_ms
+                .saturating_mul(PATIENCE_RESET_AFTER),
+        );
+        if forgotten <= now {
+            0
+        } else {
+            count.min(MAX_PATIENCE_DOUBLINGS)
+        }
     }
 
     /// Records that this replica joined a minority view change, which doubles its patience.
@@ -120,7 +140,9 @@ impl PresentView {
 
     /// Starts the view-change timer, once a quorum has requested the view.
     pub(crate) fn must_begin_by(&mut self, deadline: Time) {
-        self.phase = Phase::Changing { deadline: Some(deadline) };
+        self.phase = Phase::Changing {
+            deadline: Some(deadline),
+        };
     }
 
     /// Marks the view as active. Doubles the timeout at least once, like the replicas that took part in the
@@ -139,7 +161,10 @@ impl PresentView {
 
     /// Resets to view 0 of a new epoch.
     pub(crate) fn begin_epoch(&mut self, base: Sequence) {
-        *self = Self { followed: self.followed, ..Self::new(View(0), true, base) };
+        *self = Self {
+            followed: self.followed,
+            ..Self::new(View(0), true, base)
+        };
     }
 
     /// Undoes one doubling of the timeout after a block was executed. It is not reset fully, because on slow

@@ -22,7 +22,11 @@ pub(crate) struct ViewChanges {
 impl ViewChanges {
     /// Creates an empty collection for `view`.
     pub(crate) fn new(view: View) -> Self {
-        Self { of: BTreeMap::new(), view, brings: BTreeSet::new() }
+        Self {
+            of: BTreeMap::new(),
+            view,
+            brings: BTreeSet::new(),
+        }
     }
 
     pub(crate) fn get(&self, seat: Seat) -> Option<&ViewChange> {
@@ -48,7 +52,12 @@ impl ViewChanges {
     /// Sets the pending view, and rebuilds the batch index for it.
     pub(crate) fn turn_to(&mut self, view: View) {
         self.view = view;
-        self.brings = self.of.values().filter(|change| change.view == view).flat_map(batches).collect();
+        self.brings = self
+            .of
+            .values()
+            .filter(|change| change.view == view)
+            .flat_map(batches)
+            .collect();
     }
 
     /// Discards the messages for `view` and earlier views, once it has started.
@@ -64,5 +73,9 @@ impl ViewChanges {
 }
 
 fn batches(change: &ViewChange) -> impl Iterator<Item = Digest> {
-    change.prepared.iter().flat_map(|prepared| &prepared.proposal.batches).copied()
+    change
+        .prepared
+        .iter()
+        .flat_map(|prepared| &prepared.proposal.batches)
+        .copied()
 }

@@ -41,24 +41,41 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
     for (n, account) in [(0, a), (1, a), (2, a), (3, b)] {
-        assert_eq!(batches.offer(digest(n), Account::Made(account), 9), Offered::New);
+        assert_eq!(
+            batches.offer(digest(n), Account::Made(account), 9),
+            Offered::New
+        );
         batches.stored(&digest(n), Time(0), Time(10));
     }
     let overdue = |batches: &mut Batches, now: u64, most: usize| -> Vec<(u8, bool)> {
         let all = batches.overdue(Time(now), Time(now + 10), most);
-        all.into_iter().map(|(digest, passed_over)| (digest.0[0], passed_over)).collect()
+        all.into_iter()
+            .map(|(digest, passed_over)| (digest.0[0], passed_over))
+            .collect()
     };
     assert_eq!(overdue(&mut batches, 9, 9), []);
     // Round-robin over the accounts; the rest follow in the next call.
-    assert_eq!(overdue(&mut batches, 10, 3), [(0, false), (3, false), (1, false)]);
+    assert_eq!(
+        overdue(&mut batches, 10, 3),
+        [(0, false), (3, false), (1, false)]
+    );
     assert_eq!(overdue(&mut batches, 10, 3), [(2, false)]);
     batches.mark_executed(&digest(0), Sequence(1));
     // a's second batch has only just become the oldest. b's batch was the oldest both times.
-    assert_eq!(overdue(&mut batches, 20, 9), [(1, false), (3, true), (2, false)]);
-    assert_eq!(overdue(&mut batches, 30, 9), [(1, true), (3, true), (2, false)]);
+    assert_eq!(
+        overdue(&mut batches, 20, 9),
+        [(1, false), (3, true), (2, false)]
+    );
+    assert_eq!(
+        overdue(&mut batches, 30, 9),
+        [(1, true), (3, true), (2, false)]
+    );
     // A new view restarts all timeouts.
     batches.restart_timeouts(Time(40));
-    assert_eq!(overdue(&mut batches, 40, 9), [(1, false), (3, false), (2, false)]);
+    assert_eq!(
+        overdue(&mut batches, 40, 9),
+        [(1, false), (3, false), (2, false)]
+    );
 }
 
 /// Only the most recent reports are kept, and only for uncommitted batches.
@@ -74,7 +91,11 @@ fn what_is_committed_takes_no_room_among_the_reports() {
     assert_eq!(known(&batches), [0, 1, 0, 1], "said again is new");
     batches.mark_executed(&digest(0), Sequence(1));
     batches.report(Seat(1), &[digest(0)], 2);
-    assert_eq!(known(&batches), [0, 1, 0, 1], "nobody cares for what is committed");
+    assert_eq!(
+        known(&batches),
+        [0, 1, 0, 1],
+        "nobody cares for what is committed"
+    );
     // This replica counts itself as soon as the batch is on disk, also after a restart.
     batches.found(digest(2), None, Time(0), Time(1));
     assert_eq!(known(&batches), [0, 1, 1, 1]);
@@ -89,8 +110,17 @@ fn executed_batch_keeps_its_first_sequence() {
     for at in 7..20 {
         batches.mark_executed(&digest, Sequence(at));
     }
-    assert_eq!((batches.over(Sequence(6)), batches.over(Sequence(7))), (vec![], vec![digest]));
+    assert_eq!(
+        (batches.over(Sequence(6)), batches.over(Sequence(7))),
+        (vec![], vec![digest])
+    );
     // Unless the batch is committed again in a later block.
-    batches.committed(&Proposal { batches: vec![digest], ..Proposal::null(Epoch(0), Sequence(12)) });
-    assert_eq!((batches.over(Sequence(11)), batches.over(Sequence(12))), (vec![], vec![digest]));
+    batches.committed(&Proposal {
+        batches: vec![digest],
+        ..Proposal::null(Epoch(0), Sequence(12))
+    });
+    assert_eq!(
+        (batches.over(Sequence(11)), batches.over(Sequence(12))),
+        (vec![], vec![digest])
+    );
 }

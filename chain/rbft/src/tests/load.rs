@@ -8,12 +8,24 @@ use super::*;
 fn batches_share_a_block_while_the_pipeline_is_full() {
     for (max_batches, wanted) in [(64, vec![1, 1, 7]), (3, vec![1, 1, 3, 3, 1])] {
         let mut cluster = Cluster::new();
-        cluster.config = Config { max_batches, ..Config::default() };
+        cluster.config = Config {
+            max_batches,
+            ..Config::default()
+        };
         cluster.start();
         let batch = |n: u8| Batch::sign(&CHAIN, cluster.keys[2], vec![n], &signer(2));
-        cluster.run((0..9).map(|n| (2, Input::Submit(batch(n)))).collect::<Vec<_>>());
+        cluster.run(
+            (0..9)
+                .map(|n| (2, Input::Submit(batch(n))))
+                .collect::<Vec<_>>(),
+        );
         let blocks = cluster.disks[1].committed.range(Sequence(1)..);
-        assert_eq!(blocks.map(|(_, block)| block.proposal.batches.len()).collect::<Vec<_>>(), wanted);
+        assert_eq!(
+            blocks
+                .map(|(_, block)| block.proposal.batches.len())
+                .collect::<Vec<_>>(),
+            wanted
+        );
     }
 }
 
@@ -22,29 +34,48 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
 fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let key = |n| *set(4).key(Seat(n)).unwrap();
-    let [withheld, coming @ ..] = [0, 1, 2, 3].map(|n| Batch::sign(&CHAIN, key(1), vec![n], &signer(1)));
-    let batches: Vec<Digest> = coming.iter().chain([&withheld]).map(Batch::digest).collect();
+    let [withheld, coming @ ..] =
+        [0, 1, 2, 3].map(|n| Batch::sign(&CHAIN, key(1), vec![n], &signer(1)));
+    let batches: Vec<Digest> = coming
+        .iter()
+        .chain([&withheld])
+        .map(Batch::digest)
+        .collect();
     for seat in [0, 1, 3] {
         replica.batches.report(Seat(seat), &batches, 9);
     }
-    let proposal = Proposal { batches, ..Proposal::null(Epoch(0), Sequence(1)) };
-    replica.propose_handler().put(proposal.digest(&CHAIN), proposal);
+    let proposal = Proposal {
+        batches,
+        ..Proposal::null(Epoch(0), Sequence(1))
+    };
+    replica
+        .propose_handler()
+        .put(proposal.digest(&CHAIN), proposal);
     let holders_asked = |replica: &mut Rbft| -> Vec<To> {
         replica.member.outputs().clear();
         replica.member.advance_to(replica.member.now().plus(1000));
         replica.batch_handler().fetch();
         let asked = |output: &Output| match output {
-            Output::Send { to, message: Message::FetchBatches(of) } if of.contains(&withheld.digest()) => {
-                Some(*to)
-            }
+            Output::Send {
+                to,
+                message: Message::FetchBatches(of),
+            } if of.contains(&withheld.digest()) => Some(*to),
             _ => None,
         };
         replica.member.outputs().iter().filter_map(asked).collect()
     };
-    assert_eq!([(); 3].map(|()| holders_asked(&mut replica).len()), [1, 2, 3]);
+    assert_eq!(
+        [(); 3].map(|()| holders_asked(&mut replica).len()),
+        [1, 2, 3]
+    );
     let asked = coming.map(|batch| {
         replica.batch_handler().take(key(1), batch.digest(), batch);
         holders_asked(&mut replica)
     });
-    assert!([0, 1, 3].iter().all(|seat| asked.contains(&vec![To::One(key(*seat))])), "{asked:?}");
+    assert!(
+        [0, 1, 3]
+            .iter()
+            .all(|seat| asked.contains(&vec![To::One(key(*seat))])),
+        "{asked:?}"
+    );
 }

@@ -9,11 +9,26 @@ fn a_view_begins_only_with_what_its_primary_has() {
     let key = *set(4).key(Seat(1)).unwrap();
     let batch = Batch::sign(&CHAIN, key, b"hidden".to_vec(), &signer(1));
     let (epoch, sequence, digest) = (set(4).epoch(), Sequence(1), batch.digest());
-    let proposal = Proposal { epoch, sequence, time_ms: 1, batches: vec![digest] };
-    let prepared = Prepared { proposal: proposal.clone(), certificate: checkpoint(1) };
+    let proposal = Proposal {
+        epoch,
+        sequence,
+        time_ms: 1,
+        batches: vec![digest],
+    };
+    let prepared = Prepared {
+        proposal: proposal.clone(),
+        certificate: checkpoint(1),
+    };
     let request_view = |seat: u16, prepared: Vec<Prepared>| {
         let (view, seat, signature) = (View(3), Seat(seat), [0; 64]);
-        ViewChange { epoch, view, stable: None, prepared, seat, signature }
+        ViewChange {
+            epoch,
+            view,
+            stable: None,
+            prepared,
+            seat,
+            signature,
+        }
     };
     let waits = || {
         let mut replica = alone(10, Durable::new(set(4)), None);
@@ -23,7 +38,11 @@ fn a_view_begins_only_with_what_its_primary_has() {
         replica.take_view_change(&key, request_view(0, vec![prepared.clone()]));
         replica.take_view_change(&key, request_view(1, Vec::new()));
         let out: Vec<&str> = replica.member.outputs().iter().map(name).collect();
-        assert_eq!(out, ["fetch_batches"], "a quorum wishes for it; what is not here is asked for, once");
+        assert_eq!(
+            out,
+            ["fetch_batches"],
+            "a quorum wishes for it; what is not here is asked for, once"
+        );
         replica
     };
     let begun = |replica: &Rbft| -> Option<Vec<u16>> {
@@ -33,21 +52,34 @@ fn a_view_begins_only_with_what_its_primary_has() {
     // Another quorum does not need the batch.
     let mut replica = waits();
     replica.take_view_change(&key, request_view(2, Vec::new()));
-    assert_eq!((begun(&replica), replica.present.is_active()), (Some(vec![1, 2, 3]), true));
+    assert_eq!(
+        (begun(&replica), replica.present.is_active()),
+        (Some(vec![1, 2, 3]), true)
+    );
     assert_eq!(replica.log.len(), 0);
     // Messages with the latest checkpoint are preferred. They must be sorted by validator index, or the
     // backups would reject the `NewView`.
     let mut replica = waits();
-    let further = ViewChange { stable: Some(checkpoint(1)), ..request_view(2, Vec::new()) };
+    let further = ViewChange {
+        stable: Some(checkpoint(1)),
+        ..request_view(2, Vec::new())
+    };
     replica.take_view_change(&key, further);
-    assert_eq!(begun(&replica), Some(vec![0, 1, 2]), "what is below the checkpoint nobody needs");
+    assert_eq!(
+        begun(&replica),
+        Some(vec![0, 1, 2]),
+        "what is below the checkpoint nobody needs"
+    );
     // Or the batch does arrive, and is accepted although its sender's account is full.
     let mut replica = waits();
     replica.member.config_mut().batches_per_seat = 0;
     replica.batch_handler().take(key, digest, batch);
     assert_eq!(begun(&replica), None, "it is not on disk yet");
     replica.step(Time(1000), Input::BatchStored { digest, done: true });
-    assert_eq!((begun(&replica), replica.present.is_active()), (Some(vec![0, 1, 3]), true));
+    assert_eq!(
+        (begun(&replica), replica.present.is_active()),
+        (Some(vec![0, 1, 3]), true)
+    );
     assert!(replica.batches.has_all(&proposal) && replica.batch_handler().is_listed(&digest));
 }
 
@@ -69,12 +101,27 @@ fn a_view_has_no_votes_below_where_it_begins() {
         }
     };
     let (epoch, view, signature) = (set(4).epoch(), View(1), [0; 64]);
-    replica.take_new_view(NewView { epoch, view, changes: [0, 1, 2].map(request_view).to_vec(), signature });
-    assert_eq!((replica.view(), replica.stable(), replica.log.len()), (View(1), Sequence(0), 0));
+    replica.take_new_view(NewView {
+        epoch,
+        view,
+        changes: [0, 1, 2].map(request_view).to_vec(),
+        signature,
+    });
+    assert_eq!(
+        (replica.view(), replica.stable(), replica.log.len()),
+        (View(1), Sequence(0), 0)
+    );
     let vote = checkpoint(1).vote;
     for sequence in [1, 40, 41].map(Sequence) {
-        let vote = Vote { kind: VoteKind::Prepare, view, sequence, ..vote };
-        replica.vote_handler().take(vote.sign(&CHAIN, Seat(3), &signer(3)));
+        let vote = Vote {
+            kind: VoteKind::Prepare,
+            view,
+            sequence,
+            ..vote
+        };
+        replica
+            .vote_handler()
+            .take(vote.sign(&CHAIN, Seat(3), &signer(3)));
     }
     assert_eq!(replica.log.len(), 0);
 }
@@ -92,9 +139,20 @@ fn lone_view_change_is_joined_after_a_delay() {
         cluster.run((0..4).map(|n| (n, Input::Tick)));
         cluster.replicas[3].change_view(View(view), ViewCause::Standstill);
         let until = cluster.now + patience * timeout;
-        let views = |cluster: &Cluster| cluster.replicas.iter().map(|r| r.view().0).collect::<Vec<_>>();
+        let views = |cluster: &Cluster| {
+            cluster
+                .replicas
+                .iter()
+                .map(|r| r.view().0)
+                .collect::<Vec<_>>()
+        };
         while cluster.now < until {
-            assert_eq!(views(&cluster), [view - 1, view - 1, view - 1, view], "at {}", cluster.now);
+            assert_eq!(
+                views(&cluster),
+                [view - 1, view - 1, view - 1, view],
+                "at {}",
+                cluster.now
+            );
             cluster.now += cluster.config.resend_ms;
             cluster.run((0..4).map(|n| (n, Input::Tick)));
         }
@@ -102,8 +160,18 @@ fn lone_view_change_is_joined_after_a_delay() {
         cluster.run((0..4).map(|n| (n, Input::Tick)));
         assert_eq!(views(&cluster), [view; 4]);
         assert!(cluster.replicas.iter().all(|r| r.doing() == "active"));
-        let batch = Batch::sign(&CHAIN, cluster.keys[3], view.to_le_bytes().to_vec(), &signer(3));
+        let batch = Batch::sign(
+            &CHAIN,
+            cluster.keys[3],
+            view.to_le_bytes().to_vec(),
+            &signer(3),
+        );
         cluster.run([(3, Input::Submit(batch))]);
-        assert!(cluster.executed.iter().all(|blocks| blocks.len() == view as usize));
+        assert!(
+            cluster
+                .executed
+                .iter()
+                .all(|blocks| blocks.len() == view as usize)
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! Decides who may see a transaction, a state key or the changes of a supply. What no module declares is for auditors.
 
 use wmall_ledger::{
-    AccountId, AssetId, Event, Key, LedgerEvent, Reader, Receipt, StateError, Unsigned, asset_key, council,
+    AccountId, AssetId, Event, Key, LedgerEvent, Reader, Receipt, StateError, Unsigned, asset_key,
+    council,
 };
 
 use super::audience::{Audience, Viewer, Visibility};
@@ -30,7 +31,9 @@ pub(crate) fn is_shared(receipt: &Receipt) -> bool {
 fn readers_of(event: &Event) -> Vec<AccountId> {
     match LedgerEvent::of(event) {
         Some(event) => event.accounts(),
-        None => find(event.module).map(|module| (module.event_readers)(&event.data)).unwrap_or_default(),
+        None => find(event.module)
+            .map(|module| (module.event_readers)(&event.data))
+            .unwrap_or_default(),
     }
 }
 
@@ -39,14 +42,21 @@ impl Viewer {
     /// executed.
     pub fn sight(&self, unsigned: Option<&Unsigned>, receipt: Option<&Receipt>) -> Sight {
         let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
-        let of_scheduled =
-            Visibility { audience: Audience::Auditors, is_batch: receipt.is_some_and(is_shared) };
+        let of_scheduled = Visibility {
+            audience: Audience::Auditors,
+            is_batch: receipt.is_some_and(is_shared),
+        };
         let Visibility { audience, is_batch } = unsigned.map_or(of_scheduled, visibility);
         if self.may_see(audience) || unsigned.is_some_and(|unsigned| sees(&unsigned.sender)) {
             return Sight::Whole;
         }
         let mut parties = unsigned.map(accounts).unwrap_or_default();
-        parties.extend(receipt.into_iter().flat_map(|receipt| &receipt.events).flat_map(readers_of));
+        parties.extend(
+            receipt
+                .into_iter()
+                .flat_map(|receipt| &receipt.events)
+                .flat_map(readers_of),
+        );
         match (parties.iter().any(sees), is_batch) {
             (false, _) => Sight::Nothing,
             (true, true) => Sight::OwnPart,
@@ -56,8 +66,16 @@ impl Viewer {
 
     /// Returns a receipt with only the balance changes of the caller's accounts, and the events of their contracts.
     pub fn own_part(&self, receipt: &Receipt) -> Receipt {
-        let is_own = |event: &&Event| readers_of(event).iter().any(|id| self.accounts.contains(id));
-        Receipt { fee: 0, events: receipt.events.iter().filter(is_own).cloned().collect(), ..*receipt }
+        let is_own = |event: &&Event| {
+            readers_of(event)
+                .iter()
+                .any(|id| self.accounts.contains(id))
+        };
+        Receipt {
+            fee: 0,
+            events: receipt.events.iter().filter(is_own).cloned().collect(),
+            ..*receipt
+        }
     }
 
     /// Whether the caller may read, with a proof, the value at a state key.
@@ -66,14 +84,20 @@ impl Viewer {
     ///
     /// Returns [`StateError`] if the state cannot be read.
     pub fn may_prove(&self, key: &Key, state: Reader<'_>) -> Result<bool, StateError> {
-        let mut prefixes =
-            self.accounts.iter().map(|account| account.0).chain([asset_key(AssetId(0)), council().0]);
-        if self.is_auditor || prefixes.any(|prefix| prefix.first_chunk::<16>() == key.first_chunk()) {
+        let mut prefixes = self
+            .accounts
+            .iter()
+            .map(|account| account.0)
+            .chain([asset_key(AssetId(0)), council().0]);
+        if self.is_auditor || prefixes.any(|prefix| prefix.first_chunk::<16>() == key.first_chunk())
+        {
             return Ok(true);
         }
         for module in Modules::ALL {
             if module.public_tables.iter().any(|table| table.contains(key))
-                || (module.readers)(key, state)?.into_iter().any(|audience| self.may_see(audience))
+                || (module.readers)(key, state)?
+                    .into_iter()
+                    .any(|audience| self.may_see(audience))
             {
                 return Ok(true);
             }
@@ -88,12 +112,25 @@ impl Viewer {
 ///
 /// Returns [`StateError`] if the state cannot be read.
 pub fn audience_of_supply(asset: AssetId, state: Reader<'_>) -> Result<Audience, StateError> {
-    let declared = Modules::ALL.iter().find_map(|module| (module.owner_of)(asset, state).transpose());
-    let owner = declared.transpose()?.or(state.asset(asset)?.map(|asset| asset.issuer));
+    let declared = Modules::ALL
+        .iter()
+        .find_map(|module| (module.owner_of)(asset, state).transpose());
+    let owner = declared
+        .transpose()?
+        .or(state.asset(asset)?.map(|asset| asset.issuer));
     Ok(owner.map_or(Audience::Auditors, Audience::Account))
 }
 
 fn visibility(Unsigned { sender, body, .. }: &Unsigned) -> Visibility {
-    let audience = if *sender == council() { Audience::Governance } else { Audience::Auditors };
-    action(body).and_then(|action| action.visibility()).unwrap_or(Visibility { audience, is_batch: false })
+    let audience = if *sender == council() {
+        Audience::Governance
+    } else {
+        Audience::Auditors
+    };
+    action(body)
+        .and_then(|action| action.visibility())
+        .unwrap_or(Visibility {
+            audience,
+            is_batch: false,
+        })
 }

@@ -121,24 +121,41 @@ parts_from! {
 }
 
 pub(crate) fn amount(asset: &AssetId, units: &u64) -> Part {
-    Part::Amount { asset: *asset, units: *units }
+    Part::Amount {
+        asset: *asset,
+        units: *units,
+    }
 }
 
 pub(crate) fn points_of(merchant: &AccountId, units: &u64) -> Part {
-    Part::Points { merchant: *merchant, units: *units }
+    Part::Points {
+        merchant: *merchant,
+        units: *units,
+    }
 }
 
 /// Formats units with all of an asset's decimals.
 pub fn show_amount(units: u64, decimals: u8) -> String {
-    let digits = format!("{units:0>width$}", width = usize::from(decimals).saturating_add(1));
+    let digits = format!(
+        "{units:0>width$}",
+        width = usize::from(decimals).saturating_add(1)
+    );
     let (whole, fraction) = digits.split_at(digits.len().saturating_sub(decimals.into()));
-    if decimals == 0 { digits } else { format!("{whole}.{fraction}") }
+    if decimals == 0 {
+        digits
+    } else {
+        format!("{whole}.{fraction}")
+    }
 }
 
 /// Like [`show_amount`], without trailing zeros after the decimal point.
 pub fn show_trimmed(units: u64, decimals: u8) -> String {
     let text = show_amount(units, decimals);
-    if decimals == 0 { text } else { text.trim_end_matches('0').trim_end_matches('.').into() }
+    if decimals == 0 {
+        text
+    } else {
+        text.trim_end_matches('0').trim_end_matches('.').into()
+    }
 }
 
 /// Formats a part in a front end's own way, or returns `None` for the plain form.
@@ -155,8 +172,14 @@ impl Part {
 
     /// Returns the name of an enum's variant as a phrase.
     pub(crate) fn term(variant: impl Serialize) -> Self {
-        let name = serde_json::json!(variant).as_str().unwrap_or_default().replace('_', " ");
-        Self::Phrase(Message { template: name.into(), arguments: BTreeMap::new() })
+        let name = serde_json::json!(variant)
+            .as_str()
+            .unwrap_or_default()
+            .replace('_', " ");
+        Self::Phrase(Message {
+            template: name.into(),
+            arguments: BTreeMap::new(),
+        })
     }
 
     /// Returns the part as text. `style` is offered this part, and then each part within it.
@@ -169,16 +192,25 @@ impl Part {
             Self::Points { merchant, units } => {
                 format!("{units} units of the points of {}", merchant.address())
             }
-            Self::Quantity { units, decimals, unit } => format!("{} {unit}", show_trimmed(*units, *decimals)),
+            Self::Quantity {
+                units,
+                decimals,
+                unit,
+            } => format!("{} {unit}", show_trimmed(*units, *decimals)),
             Self::Share(bps) => format!("{}%", show_trimmed((*bps).into(), 2)),
             Self::Account(account) => account.address(),
             Self::Asset(asset) => format!("asset {asset}"),
             Self::Time(ms) => time::UtcDateTime::from_unix_timestamp((ms / 1000) as i64)
                 .ok()
-                .and_then(|at| at.format(&time::format_description::well_known::Rfc3339).ok())
+                .and_then(|at| {
+                    at.format(&time::format_description::well_known::Rfc3339)
+                        .ok()
+                })
                 .unwrap_or_else(|| format!("{ms} ms")),
             Self::Phrase(message) => message.render(style),
-            Self::List(items) => Vec::from_iter(items.iter().map(|item| item.render(style))).join(", "),
+            Self::List(items) => {
+                Vec::from_iter(items.iter().map(|item| item.render(style))).join(", ")
+            }
         })
     }
 }
@@ -192,10 +224,18 @@ impl fmt::Display for Part {
 impl Message {
     /// Fills in the template. Each argument counts once, so a validator's message cannot expand without bound.
     pub fn render(&self, style: &mut Style<'_>) -> String {
-        let mut unused = BTreeMap::from_iter(self.arguments.iter().map(|(name, part)| (name.as_str(), part)));
+        let mut unused = BTreeMap::from_iter(
+            self.arguments
+                .iter()
+                .map(|(name, part)| (name.as_str(), part)),
+        );
         let fill = |piece: &str| match piece.split_once('}') {
             Some((name, words)) => {
-                unused.remove(name).map(|part| part.render(style)).unwrap_or_default() + words
+                unused
+                    .remove(name)
+                    .map(|part| part.render(style))
+                    .unwrap_or_default()
+                    + words
             }
             None => piece.into(),
         };
@@ -206,7 +246,9 @@ impl Message {
 impl Description {
     /// Adds a note, unless it is empty text.
     pub(crate) fn note(mut self, name: &'static str, value: impl Into<Part>) -> Self {
-        self.notes.extend(Some((name, value.into())).filter(|(_, part)| *part != Part::Text(String::new())));
+        self.notes.extend(
+            Some((name, value.into())).filter(|(_, part)| *part != Part::Text(String::new())),
+        );
         self
     }
 
@@ -216,11 +258,16 @@ impl Description {
 
     /// Chooses one form of the verb.
     pub(super) fn in_tense(mut self, is_past: bool) -> Self {
-        if let Some((verbs, rest)) =
-            self.sentence.template.strip_prefix('[').and_then(|rest| rest.split_once(']'))
+        if let Some((verbs, rest)) = self
+            .sentence
+            .template
+            .strip_prefix('[')
+            .and_then(|rest| rest.split_once(']'))
             && let Some((imperative, past)) = verbs.split_once('|')
         {
-            self.sentence.template = [if is_past { past } else { imperative }, rest].concat().into();
+            self.sentence.template = [if is_past { past } else { imperative }, rest]
+                .concat()
+                .into();
         }
         self
     }
@@ -236,9 +283,9 @@ impl Description {
     /// Returns the sentence and the notes on one line.
     pub fn render(&self, style: &mut Style<'_>) -> String {
         let sentence = self.sentence.render(style);
-        self.notes
-            .iter()
-            .fold(sentence, |line, (name, part)| format!("{line}, {name} {}", part.render(style)))
+        self.notes.iter().fold(sentence, |line, (name, part)| {
+            format!("{line}, {name} {}", part.render(style))
+        })
     }
 }
 
@@ -249,9 +296,14 @@ mod tests {
     #[test]
     fn translation_can_reorder_arguments_and_user_text_stays_text() {
         let name = String::from("{count} [a|b]\n茶");
-        let mut sentence = say!("[Buy|Bought] {count} of {name}", count = 2u8, name).in_tense(true).sentence;
+        let mut sentence = say!("[Buy|Bought] {count} of {name}", count = 2u8, name)
+            .in_tense(true)
+            .sentence;
         assert_eq!(sentence.template, "Bought {count} of {name}");
         sentence.template = "{name}：买了{count}个{count}".into();
-        assert_eq!(sentence.render(&mut |_| None), r#""{count} [a|b]\n茶"：买了2个"#);
+        assert_eq!(
+            sentence.render(&mut |_| None),
+            r#""{count} [a|b]\n茶"：买了2个"#
+        );
     }
 }

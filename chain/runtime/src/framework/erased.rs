@@ -59,10 +59,13 @@ fn variants<T: Decode<()>>() -> u32 {
     use bincode::error::{AllowedEnumVariants, DecodeError};
     match bincode::decode_from_slice::<T, _>(&[u8::MAX; 4], bincode::config::legacy()) {
         Err(DecodeError::EmptyEnum { .. }) => 0,
-        Err(DecodeError::UnexpectedVariant { allowed: AllowedEnumVariants::Range { max, .. }, .. }) => {
-            max + 1
+        Err(DecodeError::UnexpectedVariant {
+            allowed: AllowedEnumVariants::Range { max, .. },
+            ..
+        }) => max + 1,
+        Err(DecodeError::UnexpectedVariant { .. }) => {
+            panic!("actions must not have explicit discriminants")
         }
-        Err(DecodeError::UnexpectedVariant { .. }) => panic!("actions must not have explicit discriminants"),
         _ => 1,
     }
 }
@@ -72,7 +75,10 @@ fn act_of<M: Module>(payload: &[u8], protocol: u16) -> Result<M::Act, Code> {
     if M::SINCE > protocol {
         return Err(Code::UnknownModule);
     }
-    decode(payload).ok().filter(|act: &M::Act| act.since() <= protocol).ok_or(Code::Malformed)
+    decode(payload)
+        .ok()
+        .filter(|act: &M::Act| act.since() <= protocol)
+        .ok_or(Code::Malformed)
 }
 
 impl AnyModule {
@@ -95,11 +101,15 @@ impl AnyModule {
             serve: M::serve,
             launch: |section, genesis, launch| {
                 let section = serde_json::from_value(section);
-                M::launch(section.map_err(|error| BadGenesis::Section(error.to_string()))?, genesis, launch)
+                M::launch(
+                    section.map_err(|error| BadGenesis::Section(error.to_string()))?,
+                    genesis,
+                    launch,
+                )
             },
             query: |query, state| {
-                let query =
-                    M::Query::deserialize(query).map_err(|error| QueryError::Invalid(error.to_string()))?;
+                let query = M::Query::deserialize(query)
+                    .map_err(|error| QueryError::Invalid(error.to_string()))?;
                 Ok(json!(query.run(state)?))
             },
             audience: |query| Some(M::Query::deserialize(query).ok()?.audience()),
@@ -115,7 +125,11 @@ impl AnyModule {
             first_use: M::first_use,
             named: |payload| decode(payload).map(M::Act::named).unwrap_or_default(),
             claim: |payload, chain, binding| {
-                M::Act::claim(M::HAS_PROOFS.then(|| decode(payload).ok())??, chain, binding)
+                M::Act::claim(
+                    M::HAS_PROOFS.then(|| decode(payload).ok())??,
+                    chain,
+                    binding,
+                )
             },
             with_proof: |payload, proof| {
                 let mut act: M::Act = decode(payload).ok()?;
@@ -150,8 +164,13 @@ impl AnyModule {
             }
             Decree::Enact(payload) => (self.run)(&payload, context),
             Decree::Check(electorate, payload) => {
-                let is_right = (self.action)(&payload, context.protocol())?.electorate() == Some(electorate);
-                require(context, is_right, "a measure cannot be proposed, or is for the other electorate")
+                let is_right =
+                    (self.action)(&payload, context.protocol())?.electorate() == Some(electorate);
+                require(
+                    context,
+                    is_right,
+                    "a measure cannot be proposed, or is for the other electorate",
+                )
             }
         }
     }

@@ -29,7 +29,13 @@ impl ResultCode {
         meaning: Cow<'static, str>,
         hint: &'static str,
     ) -> Self {
-        Self { code, name, error_code: "no_effect", meaning, hint }
+        Self {
+            code,
+            name,
+            error_code: "no_effect",
+            meaning,
+            hint,
+        }
     }
 
     pub(crate) const fn reported_as(mut self, error_code: &'static str) -> Self {
@@ -49,11 +55,17 @@ pub(crate) struct Failure {
 
 impl Failure {
     pub(crate) fn of(code: u16) -> Self {
-        Self { code, details: None }
+        Self {
+            code,
+            details: None,
+        }
     }
 
     pub(crate) fn with(self, details: Message) -> Self {
-        Self { details: Some(details), ..self }
+        Self {
+            details: Some(details),
+            ..self
+        }
     }
 }
 
@@ -139,7 +151,12 @@ errors! {
 /// Returns the codes that the ledger gives itself.
 pub(super) fn of_ledger() -> impl Iterator<Item = ResultCode> {
     let meaning = "the fee exceeds the transaction's limit or the payer's balance";
-    let fee = ResultCode::new(FEE_TOO_LOW, "cannot_pay_fee", meaning.into(), "add funds, or use a sponsor");
+    let fee = ResultCode::new(
+        FEE_TOO_LOW,
+        "cannot_pay_fee",
+        meaning.into(),
+        "add funds, or use a sponsor",
+    );
     [fee].into_iter().chain(Fault::ALL.iter().map(|fault| {
         let (name, hint) = fault.name_and_hint();
         ResultCode::new(*fault as u16, name, fault.to_string().into(), hint)
@@ -162,11 +179,13 @@ impl From<MoneyError> for Failure {
     fn from(error: MoneyError) -> Self {
         match error {
             MoneyError::Denied(fault) => fault.into(),
-            MoneyError::TooLittle { asset, has, wanted } => Self::from(Code::TooLittle).with(message!(
-                "insufficient balance: this needs {needed}, but the balance is {balance}",
-                needed = amount(&asset, &wanted),
-                balance = amount(&asset, &has)
-            )),
+            MoneyError::TooLittle { asset, has, wanted } => {
+                Self::from(Code::TooLittle).with(message!(
+                    "insufficient balance: this needs {needed}, but the balance is {balance}",
+                    needed = amount(&asset, &wanted),
+                    balance = amount(&asset, &has)
+                ))
+            }
             error => Code::from(error).into(),
         }
     }

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{
-    AccountId, AssetId, Body, Context, ModuleParameter, Position, Reader, Receipt, StateError, Table, decode,
-    encode,
+    AccountId, AssetId, Body, Context, ModuleParameter, Position, Reader, Receipt, StateError,
+    Table, decode, encode,
 };
 
 use super::error::{Code, Failure, Outcome};
@@ -19,7 +19,10 @@ pub(crate) const PAGE: usize = 256;
 pub(crate) const AMOUNT_RULE: &str = "the amount must be at least 1 unit";
 
 pub(crate) fn body(module: u16, action: &impl Encode) -> Body {
-    Body { module, payload: encode(action) }
+    Body {
+        module,
+        payload: encode(action),
+    }
 }
 
 /// Decodes a body if it is an action of this module.
@@ -57,7 +60,11 @@ pub(crate) fn ensure(holds: bool, error: impl Into<Failure>) -> Outcome {
 
 /// Fails with [`Code::OutOfBounds`] and the reason `rule`, unless the rule `holds`.
 pub(crate) fn require(context: &mut Context<'_, '_>, holds: bool, rule: &str) -> Outcome {
-    if holds { Ok(()) } else { Err(context.reject(Code::OutOfBounds, rule).into()) }
+    if holds {
+        Ok(())
+    } else {
+        Err(context.reject(Code::OutOfBounds, rule).into())
+    }
 }
 
 /// Whether `text` has 1 to `max` bytes, and no control characters.
@@ -80,7 +87,11 @@ pub(crate) fn page<V: Encode + Decode<()>>(
     range: RangeInclusive<u128>,
     max: usize,
 ) -> Result<Vec<V>, StateError> {
-    Ok(state.scan(table, range, max)?.into_iter().map(|(_, value)| value).collect())
+    Ok(state
+        .scan(table, range, max)?
+        .into_iter()
+        .map(|(_, value)| value)
+        .collect())
 }
 
 /// Returns a page of a group's values, from its start or after a [`position`].
@@ -90,14 +101,21 @@ pub(crate) fn page_after<V: Encode + Decode<()>>(
     group: u32,
     after: Option<Position>,
 ) -> Result<Vec<V>, StateError> {
-    let range =
-        after.map_or(position(group, 0).0, |at| at.0.saturating_add(1))..=position(group, u128::MAX).0;
-    if range.is_empty() { Ok(Vec::new()) } else { page(state, table, range, PAGE) }
+    let range = after.map_or(position(group, 0).0, |at| at.0.saturating_add(1))
+        ..=position(group, u128::MAX).0;
+    if range.is_empty() {
+        Ok(Vec::new())
+    } else {
+        page(state, table, range, PAGE)
+    }
 }
 
 /// Returns the time that lies a parameter's number of seconds after the current block.
 pub(crate) fn after(context: &Context<'_, '_>, seconds: &ModuleParameter) -> u64 {
-    context.time.plus(context.parameter(seconds).saturating_mul(1000)).0
+    context
+        .time
+        .plus(context.parameter(seconds).saturating_mul(1000))
+        .0
 }
 
 pub(crate) fn add(one: u64, other: u64) -> Outcome<u64> {
@@ -105,11 +123,18 @@ pub(crate) fn add(one: u64, other: u64) -> Outcome<u64> {
 }
 
 pub(crate) fn sum(all: impl IntoIterator<Item = u64>) -> u128 {
-    all.into_iter().fold(0, |sum, units| sum.saturating_add(units.into()))
+    all.into_iter()
+        .fold(0, |sum, units| sum.saturating_add(units.into()))
 }
 
-pub(crate) fn balance(state: Reader<'_>, account: &AccountId, asset: AssetId) -> Result<u128, StateError> {
-    Ok(state.holding(account, asset)?.map_or(0, |held| held.balance.into()))
+pub(crate) fn balance(
+    state: Reader<'_>,
+    account: &AccountId,
+    asset: AssetId,
+) -> Result<u128, StateError> {
+    Ok(state
+        .holding(account, asset)?
+        .map_or(0, |held| held.balance.into()))
 }
 
 /// Returns the position of an item within a group, such as a merchant's staff. Only 96 bits of `item` count.
@@ -128,16 +153,28 @@ pub(crate) fn group_of(at: Position) -> Position {
 }
 
 /// Adds `units` to a day's total, which restarts each UTC day. Returns false if that exceeds `limit`.
-pub(crate) fn count_today(day: &mut u64, used: &mut u64, now_ms: u64, units: u64, limit: u64) -> bool {
+pub(crate) fn count_today(
+    day: &mut u64,
+    used: &mut u64,
+    now_ms: u64,
+    units: u64,
+    limit: u64,
+) -> bool {
     if *day != now_ms / DAY_MS {
         (*day, *used) = (now_ms / DAY_MS, 0);
     }
-    used.checked_add(units).filter(|total| *total <= limit).map(|total| *used = total).is_some()
+    used.checked_add(units)
+        .filter(|total| *total <= limit)
+        .map(|total| *used = total)
+        .is_some()
 }
 
 /// Returns `units × part ÷ whole`, rounded down, or 0 if `whole` is 0. `part` must not exceed `whole`.
 pub(crate) fn portion(units: u64, part: u64, whole: u64) -> u64 {
-    u128::from(units).saturating_mul(part.into()).checked_div(whole.into()).unwrap_or(0) as u64
+    u128::from(units)
+        .saturating_mul(part.into())
+        .checked_div(whole.into())
+        .unwrap_or(0) as u64
 }
 
 /// Returns the share of `units` that a parameter in basis points sets, rounded down.
@@ -153,11 +190,18 @@ pub(crate) fn pay(
     asset: AssetId,
     units: u64,
 ) -> Outcome {
-    if units > 0 { Ok(context.transfer((from, to), asset, units)?) } else { Ok(()) }
+    if units > 0 {
+        Ok(context.transfer((from, to), asset, units)?)
+    } else {
+        Ok(())
+    }
 }
 
 /// Counts the deadlines with less than half of `period_s` left.
 pub(crate) fn count_late(deadlines_ms: &[u64], period_s: u64, now_ms: u64) -> usize {
     let soon_ms = now_ms.saturating_add(period_s.saturating_mul(500));
-    deadlines_ms.iter().filter(|at_ms| **at_ms < soon_ms).count()
+    deadlines_ms
+        .iter()
+        .filter(|at_ms| **at_ms < soon_ms)
+        .count()
 }

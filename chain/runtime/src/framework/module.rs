@@ -6,8 +6,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wmall_ledger::{
-    AccountId, AssetId, BadGenesis, Context, Fault, Genesis, Key, Launch, ModuleParameter, Reader, Receipt,
-    StateError, Table, TableKey, TransactionId, Unsigned,
+    AccountId, AssetId, BadGenesis, Context, Fault, Genesis, Key, Launch, ModuleParameter, Reader,
+    Receipt, StateError, Table, TableKey, TransactionId, Unsigned,
 };
 use wmall_proofs::Binding;
 

@@ -5,8 +5,8 @@ pub(crate) use schemars::JsonSchema;
 pub(crate) use serde::{Deserialize, Serialize};
 pub(crate) use wmall_ledger::json::{Base64, Decimal, Hexadecimal, MaybeDecimal};
 pub(crate) use wmall_ledger::{
-    AccountId, AssetId, Body, Context, Fault, Key, ModuleParameter, Position, Priority, Reader, Receipt,
-    StateError, Table, TransactionId, decode, encode, pot,
+    AccountId, AssetId, Body, Context, Fault, Key, ModuleParameter, Position, Priority, Reader,
+    Receipt, StateError, Table, TransactionId, decode, encode, pot,
 };
 pub(crate) use wmall_rbft::{PublicKey, Time};
 

@@ -16,8 +16,13 @@ impl Claim {
     /// See [`wmall_ledger::Runtime::proof_weight`].
     pub(crate) fn weight(&self) -> u32 {
         match self {
-            Self::Range(claim) => AMOUNT_WEIGHT
-                .saturating_mul(claim.commitments.len().min(MAX_COMMITMENTS).next_power_of_two() as u32),
+            Self::Range(claim) => AMOUNT_WEIGHT.saturating_mul(
+                claim
+                    .commitments
+                    .len()
+                    .min(MAX_COMMITMENTS)
+                    .next_power_of_two() as u32,
+            ),
             Self::Showing(_) => SHOWING_WEIGHT,
         }
     }
@@ -36,5 +41,8 @@ pub(crate) fn verify(claims: impl Iterator<Item = Option<Claim>>) -> Vec<bool> {
     };
     let results: Vec<Option<bool>> = claims.map(single).collect();
     let mut of_ranges = amount::verify(&ranges).into_iter();
-    results.into_iter().map(|result| result.or_else(|| of_ranges.next()).unwrap_or(false)).collect()
+    results
+        .into_iter()
+        .map(|result| result.or_else(|| of_ranges.next()).unwrap_or(false))
+        .collect()
 }

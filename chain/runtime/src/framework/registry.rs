@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 use wmall_ledger::{
     ALLOWANCE, AccountId, BadGenesis, Body, Context, Exemption, FirstUpgrade, Genesis, Launch,
-    ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction, Unsigned, Writes,
+    ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction,
+    Unsigned, Writes,
 };
 use wmall_proofs::{Binding, ProofError};
 use wmall_rbft::Time;
@@ -22,7 +23,10 @@ pub(crate) trait Registry {
 }
 
 pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
-    Modules::ALL.iter().find(|module| module.number == number).ok_or(Code::UnknownModule)
+    Modules::ALL
+        .iter()
+        .find(|module| module.number == number)
+        .ok_or(Code::UnknownModule)
 }
 
 /// Decodes the action in a body, of whichever protocol version.
@@ -39,7 +43,10 @@ fn dispatch(
     let outcome = run(find(module).map_err(|code| code as u16)?, context);
     outcome.map_err(|Failure { code, details }| {
         if let Some(details) = details {
-            context.attach_details(json!(details).to_string().into(), details.render(&mut |_| None));
+            context.attach_details(
+                json!(details).to_string().into(),
+                details.render(&mut |_| None),
+            );
         }
         code
     })
@@ -53,7 +60,9 @@ pub(crate) fn dry_run(
     body: &Body,
 ) -> Result<(Receipt, Option<String>), StateError> {
     wmall_ledger::dry_run(&Modules, state.0, body.module, sender, time, |context| {
-        dispatch(body.module, context, |module, context| (module.run)(&body.payload, context))
+        dispatch(body.module, context, |module, context| {
+            (module.run)(&body.payload, context)
+        })
     })
 }
 
@@ -66,23 +75,33 @@ impl Runtime for Modules {
         let body = &transaction.unsigned.body;
         dispatch(body.module, context, |module, context| {
             let overruled = match context.sender == wmall_ledger::council() {
-                true => Self::ALL.iter().find_map(|module| (module.overrule_council)(context)),
+                true => Self::ALL
+                    .iter()
+                    .find_map(|module| (module.overrule_council)(context)),
                 false => None,
             };
             // The action runs first, so that a simulation reports the flaws of a decision that will be proposed.
             (module.run)(&body.payload, context)?;
-            overruled.filter(|_| action(body).is_some_and(|action| action.is_power())).map_or(Ok(()), Err)
+            overruled
+                .filter(|_| action(body).is_some_and(|action| action.is_power()))
+                .map_or(Ok(()), Err)
         })
     }
 
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
-        dispatch(act.module, context, |module, context| (module.run_due)(&act.payload, context))
+        dispatch(act.module, context, |module, context| {
+            (module.run_due)(&act.payload, context)
+        })
     }
 
     fn serve(&self, caller: u16, request: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
-        dispatch(request.module, context, |module, context| match find(caller) {
-            Ok(caller) if caller.enacts_proposals => module.serve_decree(&request.payload, context),
-            _ => (module.serve)(caller, &request.payload, context),
+        dispatch(request.module, context, |module, context| {
+            match find(caller) {
+                Ok(caller) if caller.enacts_proposals => {
+                    module.serve_decree(&request.payload, context)
+                }
+                _ => (module.serve)(caller, &request.payload, context),
+            }
         })
     }
 
@@ -104,22 +123,35 @@ impl Runtime for Modules {
 
     fn exemption(&self, unsigned: &Unsigned) -> Exemption {
         match action(&unsigned.body) {
-            Some(action) if action.remote_payee().is_some_and(|to| to != unsigned.sender) => Exemption::Never,
-            Some(action) if action.is_follow_up() || action.is_appointed_duty() => Exemption::Always,
+            Some(action)
+                if action
+                    .remote_payee()
+                    .is_some_and(|to| to != unsigned.sender) =>
+            {
+                Exemption::Never
+            }
+            Some(action) if action.is_follow_up() || action.is_appointed_duty() => {
+                Exemption::Always
+            }
             Some(action) if action.is_exit() => Exemption::Daily,
             _ => Exemption::Never,
         }
     }
 
     fn migrations(&self, from: u16) -> Vec<Body> {
-        let body =
-            |module: &AnyModule| Some(Body { module: module.number, payload: (module.migration)(from)? });
+        let body = |module: &AnyModule| {
+            Some(Body {
+                module: module.number,
+                payload: (module.migration)(from)?,
+            })
+        };
         Self::ALL.iter().filter_map(body).collect()
     }
 
     fn proof_weight(&self, body: &Body) -> u32 {
-        let claim =
-            find(body.module).ok().and_then(|module| (module.claim)(&body.payload, &[0; 32], [0; 32]));
+        let claim = find(body.module)
+            .ok()
+            .and_then(|module| (module.claim)(&body.payload, &[0; 32], [0; 32]));
         claim.map_or(0, |claim| claim.weight())
     }
 
@@ -143,7 +175,10 @@ impl Runtime for Modules {
     fn parameters(&self) -> &[ModuleParameter] {
         static ALL: LazyLock<Vec<ModuleParameter>> = LazyLock::new(|| {
             let of_modules = Modules::ALL.iter().flat_map(|module| module.parameters);
-            [RESTRICTED, ALLOWANCE].into_iter().chain(of_modules.copied()).collect()
+            [RESTRICTED, ALLOWANCE]
+                .into_iter()
+                .chain(of_modules.copied())
+                .collect()
         });
         &ALL
     }
@@ -152,7 +187,10 @@ impl Runtime for Modules {
 fn with_proof(unsigned: &Unsigned, proof: Vec<u8>) -> Option<Unsigned> {
     let module = unsigned.body.module;
     let payload = &unsigned.body.payload;
-    let body = Body { module, payload: (find(module).ok()?.with_proof)(payload, proof)? };
+    let body = Body {
+        module,
+        payload: (find(module).ok()?.with_proof)(payload, proof)?,
+    };
     Some(Unsigned { body, ..*unsigned })
 }
 
@@ -184,22 +222,32 @@ pub fn add_proof(
 /// # Errors
 ///
 /// Returns [`BadGenesis`] if the genesis or a section is invalid.
-pub fn launch(genesis: &Genesis, sections: &Sections, before: &dyn State) -> Result<Writes, BadGenesis> {
+pub fn launch(
+    genesis: &Genesis,
+    sections: &Sections,
+    before: &dyn State,
+) -> Result<Writes, BadGenesis> {
     let upgrade = FirstUpgrade::find(genesis, sections.keys());
     let mut launch = Launch::with_upgrade(genesis, upgrade, before, Modules.parameters())?;
     let protocol = launch.protocol();
     let mut sections = sections.clone();
     for parameter in Modules.parameters() {
-        let value =
-            parameter.name.split_once('.').and_then(|(module, name)| sections.get_mut(module)?.remove(name));
+        let value = parameter
+            .name
+            .split_once('.')
+            .and_then(|(module, name)| sections.get_mut(module)?.remove(name));
         if let Some(value) = value {
-            let not_a_number = || BadGenesis::Section(format!("{} must be a whole number", parameter.name));
+            let not_a_number =
+                || BadGenesis::Section(format!("{} must be a whole number", parameter.name));
             launch.set(parameter.name, value.as_u64().ok_or_else(not_a_number)?)?;
         }
     }
     sections.retain(|_, section| !section.is_empty());
     // Protocol 1 has no sections.
-    for module in Modules::ALL.iter().filter(|module| module.since.max(2) <= protocol) {
+    for module in Modules::ALL
+        .iter()
+        .filter(|module| module.since.max(2) <= protocol)
+    {
         let name = module.name;
         let section = Value::Object(sections.remove(name).unwrap_or_default());
         (module.launch)(section, genesis, &mut launch)
@@ -221,15 +269,17 @@ pub fn launch(genesis: &Genesis, sections: &Sections, before: &dyn State) -> Res
 /// Returns [`QueryError`] if the query is invalid or the state is unreadable.
 pub fn query(module: &str, query: Value, state: &dyn State) -> Result<Value, QueryError> {
     let found = Modules::ALL.iter().find(|known| known.name == module);
-    (found.ok_or_else(|| QueryError::Invalid(format!("there is no module {module:?}")))?.query)(
-        query,
-        Reader(state),
-    )
+    (found
+        .ok_or_else(|| QueryError::Invalid(format!("there is no module {module:?}")))?
+        .query)(query, Reader(state))
 }
 
 /// Returns who may run a query, or `None` if the query is invalid.
 pub fn audience_of_query(module: &str, query: &Value) -> Option<Audience> {
-    (Modules::ALL.iter().find(|known| known.name == module)?.audience)(query)
+    (Modules::ALL
+        .iter()
+        .find(|known| known.name == module)?
+        .audience)(query)
 }
 
 /// Checks the invariants of all modules. This reads whole tables, so it is meant for tests and audits.
@@ -238,10 +288,12 @@ pub fn audience_of_query(module: &str, query: &Value) -> Option<Audience> {
 ///
 /// Returns [`StateError`] with the first invariant that does not hold, or if the state is unreadable.
 pub fn check_invariants(state: &dyn State) -> Result<(), StateError> {
-    Modules::ALL.iter().try_for_each(|module| match (module.broken_invariant)(Reader(state))? {
-        Some(broken) => Err(StateError(format!("module {}: {broken}", module.name))),
-        None => Ok(()),
-    })
+    Modules::ALL
+        .iter()
+        .try_for_each(|module| match (module.broken_invariant)(Reader(state))? {
+            Some(broken) => Err(StateError(format!("module {}: {broken}", module.name))),
+            None => Ok(()),
+        })
 }
 
 /// Returns the number of disputes that have used more than half of their time for a ruling. Each module counts up to 256.
@@ -250,5 +302,8 @@ pub fn check_invariants(state: &dyn State) -> Result<(), StateError> {
 ///
 /// Returns [`StateError`] if the state is unreadable.
 pub fn late_disputes(state: &dyn State, now_ms: u64) -> Result<usize, StateError> {
-    Modules::ALL.iter().map(|module| (module.late_disputes)(Reader(state), now_ms)).sum()
+    Modules::ALL
+        .iter()
+        .map(|module| (module.late_disputes)(Reader(state), now_ms))
+        .sum()
 }

@@ -8,13 +8,21 @@ use super::error::{Code, Failure};
 pub(crate) type Read<T> = Result<T, StateError>;
 
 pub(crate) trait Source {
-    fn entry<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Read<Option<V>>;
+    fn entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Read<Option<V>>;
     fn value(&self, parameter: &ModuleParameter) -> Read<u64>;
     fn supply(&self, asset: AssetId) -> Read<u64>;
 }
 
 impl Source for Reader<'_> {
-    fn entry<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Read<Option<V>> {
+    fn entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Read<Option<V>> {
         self.get(table, key)
     }
 
@@ -28,7 +36,11 @@ impl Source for Reader<'_> {
 }
 
 impl Source for Context<'_, '_> {
-    fn entry<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Read<Option<V>> {
+    fn entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Read<Option<V>> {
         Ok(self.get(table, key))
     }
 

@@ -20,8 +20,9 @@ const LEDGER: &str = "ledger";
 ///
 /// Returns the reason if it does not.
 pub fn check(body: &Body, protocol: u16) -> Result<(), String> {
-    let check =
-        |protocol| find(body.module).and_then(|module| (module.action)(&body.payload, protocol).map(drop));
+    let check = |protocol| {
+        find(body.module).and_then(|module| (module.action)(&body.payload, protocol).map(drop))
+    };
     check(protocol).map_err(|code| match check(u16::MAX) {
         Ok(()) => format!(
             "the chain runs protocol {protocol}, which does not have this action; the council can activate the next \
@@ -39,13 +40,22 @@ pub fn electorate_of(body: &Body) -> Option<Electorate> {
 /// Returns the accounts that a transaction involves: the sender, the recipients and the fee payer.
 pub fn accounts(unsigned: &Unsigned) -> BTreeSet<AccountId> {
     let named = find(unsigned.body.module).map(|module| (module.named)(&unsigned.body.payload));
-    named.unwrap_or_default().into_iter().chain([unsigned.sender]).chain(unsigned.fee_payer).collect()
+    named
+        .unwrap_or_default()
+        .into_iter()
+        .chain([unsigned.sender])
+        .chain(unsigned.fee_payer)
+        .collect()
 }
 
 /// Returns the topics in whose history a receipt appears.
 pub fn topics(receipt: &Receipt) -> impl Iterator<Item = &String> {
     let has_topic = |event: &&Event| find(event.module).is_ok_and(|module| module.has_topics);
-    receipt.events.iter().filter(has_topic).map(|event| &event.topic)
+    receipt
+        .events
+        .iter()
+        .filter(has_topic)
+        .map(|event| &event.topic)
 }
 
 /// Returns how many units of `asset` a transaction can take from its sender, apart from the fee.
@@ -57,7 +67,9 @@ pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
 
 /// Returns the cost of a body's proof and declared work, for [`wmall_ledger::FeeRule::with_proof`].
 pub fn surcharge(body: &Body) -> u32 {
-    Modules.proof_weight(body).saturating_add((Modules.declared_work(body) / wmall_ledger::WORK_UNIT) as u32)
+    Modules
+        .proof_weight(body)
+        .saturating_add((Modules.declared_work(body) / wmall_ledger::WORK_UNIT) as u32)
 }
 
 /// Returns the name of a body's module and its action as JSON, or `None` if this release cannot decode it.
@@ -87,7 +99,9 @@ pub fn cosigner_of(body: &Body) -> Option<AccountId> {
 
 /// Returns the transaction that first used the reference, if `receipt` is that of a retry without an effect.
 pub fn first_use(receipt: &Receipt) -> Option<TransactionId> {
-    Modules::ALL.iter().find_map(|module| (module.first_use)(receipt))
+    Modules::ALL
+        .iter()
+        .find_map(|module| (module.first_use)(receipt))
 }
 
 /// Returns a short human-readable description of a transaction body. [`description`] returns one in parts.
@@ -112,22 +126,48 @@ pub fn describe_event(event: &Event) -> Message {
     let named = || {
         let (module, data) = decode_event(event)?;
         let name = Part::term(data.as_object()?.keys().next()?);
-        Some(message!("Event of the module {module}: {name}", module = Part::term(module), name))
+        Some(message!(
+            "Event of the module {module}: {name}",
+            module = Part::term(module),
+            name
+        ))
     };
     match &LedgerEvent::of(event) {
-        Some(LedgerEvent::Transfer { asset, from, to, units }) => {
-            message!("{amount} moved from {from} to {to}", amount = amount(asset, units), from, to)
+        Some(LedgerEvent::Transfer {
+            asset,
+            from,
+            to,
+            units,
+        }) => {
+            message!(
+                "{amount} moved from {from} to {to}",
+                amount = amount(asset, units),
+                from,
+                to
+            )
         }
         Some(LedgerEvent::Issue { asset, to, units }) => {
             message!("{amount} issued to {to}", amount = amount(asset, units), to)
         }
         Some(LedgerEvent::Burn { asset, from, units }) => {
-            message!("{amount} burnt from {from}", amount = amount(asset, units), from)
+            message!(
+                "{amount} burnt from {from}",
+                amount = amount(asset, units),
+                from
+            )
         }
         Some(LedgerEvent::Fee { asset, from, units }) => {
-            message!("{amount} paid as the fee by {from}", amount = amount(asset, units), from)
+            message!(
+                "{amount} paid as the fee by {from}",
+                amount = amount(asset, units),
+                from
+            )
         }
-        Some(LedgerEvent::Hold { hold, state: HoldState::Placed, terms }) => message!(
+        Some(LedgerEvent::Hold {
+            hold,
+            state: HoldState::Placed,
+            terms,
+        }) => message!(
             "Hold {hold} placed for {to} until {time}",
             hold,
             to = terms.payee,
@@ -136,7 +176,9 @@ pub fn describe_event(event: &Event) -> Message {
         Some(LedgerEvent::Hold { hold, state, .. }) => {
             message!("Hold {hold} {state}", hold, state = Part::term(state))
         }
-        Some(LedgerEvent::Scheduled { at_ms, .. }) => message!("Scheduled for {time}", time = Time(*at_ms)),
+        Some(LedgerEvent::Scheduled { at_ms, .. }) => {
+            message!("Scheduled for {time}", time = Time(*at_ms))
+        }
         _ => find(event.module)
             .ok()
             .and_then(|module| (module.describe_event)(&event.data))
@@ -153,7 +195,9 @@ pub fn details_of(simulated: &Simulated) -> Option<Message> {
 /// Returns all result codes, in order.
 pub fn result_codes() -> &'static [ResultCode] {
     static ALL: LazyLock<Vec<ResultCode>> = LazyLock::new(|| {
-        let declared = Code::ALL.iter().chain(Modules::ALL.iter().flat_map(|module| module.errors));
+        let declared = Code::ALL
+            .iter()
+            .chain(Modules::ALL.iter().flat_map(|module| module.errors));
         of_ledger().chain(declared.cloned()).collect()
     });
     &ALL
@@ -161,10 +205,14 @@ pub fn result_codes() -> &'static [ResultCode] {
 
 /// Looks up a receipt's nonzero code. A code of a later release has the name `unknown`.
 pub fn result_code(code: u16) -> ResultCode {
-    result_codes().iter().find(|known| known.code == code).cloned().unwrap_or_else(|| {
-        let meaning = format!("a reason that this release does not know (code {code})");
-        ResultCode::new(code, "unknown", meaning.into(), "upgrade this program")
-    })
+    result_codes()
+        .iter()
+        .find(|known| known.code == code)
+        .cloned()
+        .unwrap_or_else(|| {
+            let meaning = format!("a reason that this release does not know (code {code})");
+            ResultCode::new(code, "unknown", meaning.into(), "upgrade this program")
+        })
 }
 
 /// Describes a receipt's nonzero code in words.
@@ -180,9 +228,20 @@ pub fn error_code(result: u16) -> &'static str {
 
 /// Describes all modules with JSON Schemas, and lists the parameters and result codes.
 pub fn schemas(all: &mut SchemaGenerator) -> Value {
-    let ledger = (LEDGER, json!({ "number": 0, "since": 2, "event": all.subschema_for::<LedgerEvent>() }));
-    let modules = Modules::ALL.iter().map(|module| (module.name, (module.schemas)(all)));
-    let parameter = |ModuleParameter { name, about, default, range: (min, max), since }: &ModuleParameter| {
+    let ledger = (
+        LEDGER,
+        json!({ "number": 0, "since": 2, "event": all.subschema_for::<LedgerEvent>() }),
+    );
+    let modules = Modules::ALL
+        .iter()
+        .map(|module| (module.name, (module.schemas)(all)));
+    let parameter = |ModuleParameter {
+                         name,
+                         about,
+                         default,
+                         range: (min, max),
+                         since,
+                     }: &ModuleParameter| {
         (
             *name,
             json!({ "description": about, "default": default, "minimum": min, "maximum": max, "since": since }),
@@ -203,14 +262,33 @@ mod tests {
     #[test]
     fn numbers_names_and_codes_are_unique() {
         let all = Modules::ALL;
-        assert_eq!(BTreeSet::from_iter(all.iter().map(|module| module.number)).len(), all.len());
-        assert_eq!(BTreeSet::from_iter(all.iter().map(|module| module.name)).len(), all.len());
+        assert_eq!(
+            BTreeSet::from_iter(all.iter().map(|module| module.number)).len(),
+            all.len()
+        );
+        assert_eq!(
+            BTreeSet::from_iter(all.iter().map(|module| module.name)).len(),
+            all.len()
+        );
         let codes = result_codes();
         assert!(codes.is_sorted_by(|one, next| one.code < next.code));
-        assert_eq!(BTreeSet::from_iter(codes.iter().map(|result| result.name)).len(), codes.len());
+        assert_eq!(
+            BTreeSet::from_iter(codes.iter().map(|result| result.name)).len(),
+            codes.len()
+        );
         for module in all {
-            assert!(module.errors.iter().all(|result| result.code / 100 == module.number));
-            assert!(module.parameters.iter().all(|p| p.name.starts_with(&format!("{}.", module.name))));
+            assert!(
+                module
+                    .errors
+                    .iter()
+                    .all(|result| result.code / 100 == module.number)
+            );
+            assert!(
+                module
+                    .parameters
+                    .iter()
+                    .all(|p| p.name.starts_with(&format!("{}.", module.name)))
+            );
         }
     }
 

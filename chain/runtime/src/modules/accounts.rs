@@ -8,13 +8,19 @@ use crate::{assets, points, settlement, wmall};
 
 /// Returns the name of an account for which no key can sign, such as "the basket".
 pub fn account_name(account: &AccountId) -> Option<&'static str> {
-    all().into_iter().find(|(id, _)| id == account).map(|(_, name)| name)
+    all()
+        .into_iter()
+        .find(|(id, _)| id == account)
+        .map(|(_, name)| name)
 }
 
 pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
     let all = [
         (pot(CHANNELS_MODULE, "locked"), "the bridges"),
-        (pot(CREDENTIALS_MODULE, "budgets"), "the budgets of purposes"),
+        (
+            pot(CREDENTIALS_MODULE, "budgets"),
+            "the budgets of purposes",
+        ),
         (pot(SHIELDED_MODULE, "pool"), "the hidden amounts"),
         (pot(EVM_MODULE, "locked"), "the EVM bridge"),
         (pot(GROWTH_MODULE, "rewards"), "the growth rewards"),

@@ -18,7 +18,10 @@ struct Snapshot(CertifiedCheckpoint, Vec<(Key, Vec<u8>)>);
 impl Snapshot {
     fn of(chain: &mut Chain, by: &[u8]) -> Self {
         let done = chain.run(Vec::new());
-        Self(certify(chain, &done, by), chain.state.clone().into_iter().collect())
+        Self(
+            certify(chain, &done, by),
+            chain.state.clone().into_iter().collect(),
+        )
     }
 
     fn proof(&self, key: &Key) -> Vec<u8> {
@@ -32,33 +35,66 @@ impl Snapshot {
 
 fn decide(chain: &mut Chain, body: Body) -> u16 {
     let keys = third(FeeRule::FREE).council;
-    let members: Vec<u8> =
-        (0..99).filter(|who| keys.keys.contains(&public(*who))).take(keys.threshold.into()).collect();
-    chain.one(chain.next(council(), 0, &members, body)).unwrap().0
+    let members: Vec<u8> = (0..99)
+        .filter(|who| keys.keys.contains(&public(*who)))
+        .take(keys.threshold.into())
+        .collect();
+    chain
+        .one(chain.next(council(), 0, &members, body))
+        .unwrap()
+        .0
 }
 
 fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
-    let connect =
-        Act::Connect { peer: peer.0.0, epoch: 0, validators: VALIDATORS.map(public).into(), side }.body();
-    assert_eq!([chain.send(1, connect.clone()), decide(chain, connect.clone())], [24, 0]);
+    let connect = Act::Connect {
+        peer: peer.0.0,
+        epoch: 0,
+        validators: VALIDATORS.map(public).into(),
+        side,
+    }
+    .body();
+    assert_eq!(
+        [
+            chain.send(1, connect.clone()),
+            decide(chain, connect.clone())
+        ],
+        [24, 0]
+    );
     if Reader(&chain.state).protocol().unwrap().0 < 4 {
         assert_eq!(decide(chain, connect), 18);
     }
 }
 
 fn other(number: u64) -> Chain {
-    Chain::of(&Genesis { time: Time(NOW - number), ..third(FeeRule::FREE) })
+    Chain::of(&Genesis {
+        time: Time(NOW - number),
+        ..third(FeeRule::FREE)
+    })
 }
 
 fn connected() -> [Chain; 2] {
     let [mut main, mut side] = [other(0), other(1)];
     connect(&mut main, side.id, Side::Lock { asset: POINTS });
-    connect(&mut side, main.id, Side::Vouchers { symbol: "POINT".into(), decimals: 2 });
+    connect(
+        &mut side,
+        main.id,
+        Side::Vouchers {
+            symbol: "POINT".into(),
+            decimals: 2,
+        },
+    );
     [main, side]
 }
 
 fn send(peer: ChainId, to: u8, units: u64, timeout_ms: u64) -> Body {
-    Act::Send { peer: peer.0.0, to: account(to), units, timeout_ms, reference: String::new() }.body()
+    Act::Send {
+        peer: peer.0.0,
+        to: account(to),
+        units,
+        timeout_ms,
+        reference: String::new(),
+    }
+    .body()
 }
 
 #[test]
@@ -66,19 +102,57 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
     let [mut main, mut side] = connected();
     let mut third = other(2);
     connect(&mut main, third.id, Side::Lock { asset: POINTS });
-    connect(&mut third, main.id, Side::Vouchers { symbol: "POINT".into(), decimals: 2 });
-    assert_eq!([main.send(1, send(third.id, 1, 500, 999)), main.send(1, send(side.id, 1, 10, 999))], [0, 0]);
+    connect(
+        &mut third,
+        main.id,
+        Side::Vouchers {
+            symbol: "POINT".into(),
+            decimals: 2,
+        },
+    );
+    assert_eq!(
+        [
+            main.send(1, send(third.id, 1, 500, 999)),
+            main.send(1, send(side.id, 1, 10, 999))
+        ],
+        [0, 0]
+    );
     let sent = Snapshot::of(&mut main, &VALIDATORS);
     let peer = main.id.0.0;
-    let claim =
-        |id: u64| Act::Claim { peer, id, proof: sent.proof(&OUTBOX.key(&Position(id.into()))) }.body();
-    assert_eq!([side.send(9, claim(0)), side.send(9, claim(1))], [1801, 0], "the first is for another chain");
+    let claim = |id: u64| {
+        Act::Claim {
+            peer,
+            id,
+            proof: sent.proof(&OUTBOX.key(&Position(id.into()))),
+        }
+        .body()
+    };
+    assert_eq!(
+        [side.send(9, claim(0)), side.send(9, claim(1))],
+        [1801, 0],
+        "the first is for another chain"
+    );
     assert_eq!(side.send(1, send(main.id, 1, 10, 999)), 0);
-    let mut transfer = Reader(&side.state).get(&OUTBOX, &Position(0)).unwrap().unwrap();
+    let mut transfer = Reader(&side.state)
+        .get(&OUTBOX, &Position(0))
+        .unwrap()
+        .unwrap();
     transfer.units = 11;
-    side.state.insert(OUTBOX.key(&Position(0)), encode(&transfer));
+    side.state
+        .insert(OUTBOX.key(&Position(0)), encode(&transfer));
     let proof = Snapshot::of(&mut side, &VALIDATORS).proof(&OUTBOX.key(&Position(0)));
-    assert_eq!(main.send(9, Act::Claim { peer: side.id.0.0, id: 0, proof }.body()), 1805);
+    assert_eq!(
+        main.send(
+            9,
+            Act::Claim {
+                peer: side.id.0.0,
+                id: 0,
+                proof
+            }
+            .body()
+        ),
+        1805
+    );
 }
 
 #[test]
@@ -93,14 +167,43 @@ fn retired_validators_are_no_longer_trusted() {
         change(&mut checkpoint);
         Snapshot(super::light::endorse(&main, checkpoint, by), old.1.clone())
     };
-    let end = |by| endorsed(&|end| end.next = Some((end.sequence, next.map(public).into())), by);
-    let new = endorsed(&|new| (new.epoch, new.validators) = (Epoch(1), next.map(public).into()), &next);
-    let follow = |end: &Snapshot| Act::Follow { peer, checkpoint: encode(&end.0) }.body();
-    let claim =
-        |from: &Snapshot| Act::Claim { peer, id: 0, proof: from.proof(&OUTBOX.key(&Position(0))) }.body();
-    let steps =
-        [claim(&new), follow(&old), follow(&end(&next)), follow(&end(&VALIDATORS)), claim(&old), claim(&new)];
-    assert_eq!(steps.map(|body| side.send(9, body)), [1801, 1801, 1801, 0, 1801, 0]);
+    let end = |by| {
+        endorsed(
+            &|end| end.next = Some((end.sequence, next.map(public).into())),
+            by,
+        )
+    };
+    let new = endorsed(
+        &|new| (new.epoch, new.validators) = (Epoch(1), next.map(public).into()),
+        &next,
+    );
+    let follow = |end: &Snapshot| {
+        Act::Follow {
+            peer,
+            checkpoint: encode(&end.0),
+        }
+        .body()
+    };
+    let claim = |from: &Snapshot| {
+        Act::Claim {
+            peer,
+            id: 0,
+            proof: from.proof(&OUTBOX.key(&Position(0))),
+        }
+        .body()
+    };
+    let steps = [
+        claim(&new),
+        follow(&old),
+        follow(&end(&next)),
+        follow(&end(&VALIDATORS)),
+        claim(&old),
+        claim(&new),
+    ];
+    assert_eq!(
+        steps.map(|body| side.send(9, body)),
+        [1801, 1801, 1801, 0, 1801, 0]
+    );
 }
 
 /// A transfer in the model.
@@ -206,7 +309,11 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
             peer,
             epoch: 0,
             validators: validators(),
-            side: Side::BoundVouchers { of, symbol: symbol.into(), decimals: 2 },
+            side: Side::BoundVouchers {
+                of,
+                symbol: symbol.into(),
+                decimals: 2,
+            },
         }
         .body()
     };
@@ -239,16 +346,37 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         (vouchers(POINTS, "RIGHT"), 1806),
         (pause(false), 0),
     ] {
-        assert_eq!([decide(&mut side, decision), side.send(9, claim(&mut main))], [0, code]);
+        assert_eq!(
+            [decide(&mut side, decision), side.send(9, claim(&mut main))],
+            [0, code]
+        );
     }
-    assert_eq!(decide(&mut side, vouchers(AssetId(7), "AGAIN")), 18, "vouchers are outstanding");
+    assert_eq!(
+        decide(&mut side, vouchers(AssetId(7), "AGAIN")),
+        18,
+        "vouchers are outstanding"
+    );
 
     main.succeed(20..24);
     assert_eq!(
-        decide(&mut side, Act::Repoint { peer, successor: main.id.0.0, validators: validators() }.body()),
+        decide(
+            &mut side,
+            Act::Repoint {
+                peer,
+                successor: main.id.0.0,
+                validators: validators()
+            }
+            .body()
+        ),
         0
     );
-    assert_eq!([side.send(9, claim(&mut main)), side.send(2, send(main.id, 2, 10, 999))], [1802, 0]);
+    assert_eq!(
+        [
+            side.send(9, claim(&mut main)),
+            side.send(2, send(main.id, 2, 10, 999))
+        ],
+        [1802, 0]
+    );
     let proven = Snapshot::of(&mut side, &VALIDATORS);
     let proof = encode(&vec![proven.proof(&CLAIMED.key(&(main.id.0.0, 0)))]);
     assert_eq!(main.send(9, Act::Settle { id: 0, proof }.body()), 18);
@@ -257,7 +385,11 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
             9,
             Act::Settle {
                 id: 0,
-                proof: encode(&[peer, main.id.0.0].map(|id| proven.proof(&CLAIMED.key(&(id, 0)))).to_vec())
+                proof: encode(
+                    &[peer, main.id.0.0]
+                        .map(|id| proven.proof(&CLAIMED.key(&(id, 0))))
+                        .to_vec()
+                )
             }
             .body()
         ),
@@ -266,7 +398,12 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
     assert_eq!(
         main.send(
             9,
-            Act::Claim { peer: side.id.0.0, id: 0, proof: proven.proof(&OUTBOX.key(&Position(0))) }.body()
+            Act::Claim {
+                peer: side.id.0.0,
+                id: 0,
+                proof: proven.proof(&OUTBOX.key(&Position(0)))
+            }
+            .body()
         ),
         0
     );

@@ -1,6 +1,8 @@
 //! Tests that the ledger confines and meters a module that misbehaves.
 
-use wmall_ledger::{BLOCK_WORK, Context, Fault, HoldTerms, Position, Runtime, TRANSACTION_WORK, Table, held};
+use wmall_ledger::{
+    BLOCK_WORK, Context, Fault, HoldTerms, Position, Runtime, TRANSACTION_WORK, Table, held,
+};
 
 use super::protocol_2::second;
 use super::*;
@@ -30,9 +32,28 @@ impl Runtime for Rogue {
 
 /// Returns the result codes of a block with one transaction of `module`, which accounts 1 and 2 sign.
 fn codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
-    let transaction = chain.next(account(1), 0, &[1, 2], Body { module, payload: vec![] });
-    let code = |outcome| if let Outcome::Done(receipt) = outcome { receipt.code } else { u16::MAX };
-    chain.run_with(&Rogue(action), vec![transaction]).outcomes.into_iter().map(code).collect()
+    let transaction = chain.next(
+        account(1),
+        0,
+        &[1, 2],
+        Body {
+            module,
+            payload: vec![],
+        },
+    );
+    let code = |outcome| {
+        if let Outcome::Done(receipt) = outcome {
+            receipt.code
+        } else {
+            u16::MAX
+        }
+    };
+    chain
+        .run_with(&Rogue(action), vec![transaction])
+        .outcomes
+        .into_iter()
+        .map(code)
+        .collect()
 }
 
 fn take(context: &mut Context<'_, '_>, from: AccountId) {
@@ -59,29 +80,53 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
         |context| context.delete(&wmall_ledger::PERMITS, &account(1)),
     ];
     for (number, action) in forbidden.into_iter().enumerate() {
-        assert_eq!(codes(&mut chain, 99, action), [Fault::Forbidden as u16], "action {number}");
+        assert_eq!(
+            codes(&mut chain, 99, action),
+            [Fault::Forbidden as u16],
+            "action {number}"
+        );
     }
     let allowed: Action = |context| {
         let pot = context.pot("own");
         context.transfer((&account(2), &pot), POINTS, 1).unwrap();
         take(context, pot);
-        let terms =
-            HoldTerms { payer: account(1), payee: account(4), asset: POINTS, units: 7, until_ms: NOW + 900 };
+        let terms = HoldTerms {
+            payer: account(1),
+            payee: account(4),
+            asset: POINTS,
+            units: 7,
+            until_ms: NOW + 900,
+        };
         assert_eq!(context.place_hold(terms), Ok(1));
-        [3, 1, 2].iter().for_each(|at| context.put(&OWN, &Position(*at), &0));
+        [3, 1, 2]
+            .iter()
+            .for_each(|at| context.put(&OWN, &Position(*at), &0));
         context.delete(&OWN, &Position(2));
-        assert_eq!(context.scan(&OWN, 0..=9, 5), [(Position(1), 0), (Position(3), 0)]);
+        assert_eq!(
+            context.scan(&OWN, 0..=9, 5),
+            [(Position(1), 0), (Position(3), 0)]
+        );
         let cancelled = context.schedule_cancellable(context.time, vec![]);
         assert!(context.cancel(cancelled) && !context.cancel(cancelled));
     };
     assert_eq!(codes(&mut chain, 99, allowed), [0]);
     assert_eq!(
-        codes(&mut chain, 98, |context| assert_eq!(context.capture(1, 7), Err(Fault::UnknownHold.into()))),
+        codes(&mut chain, 98, |context| assert_eq!(
+            context.capture(1, 7),
+            Err(Fault::UnknownHold.into())
+        )),
         [0]
     );
-    assert_eq!(codes(&mut chain, 99, |context| context.schedule(context.time, vec![])), [0]);
+    assert_eq!(
+        codes(&mut chain, 99, |context| context
+            .schedule(context.time, vec![])),
+        [0]
+    );
     // A scheduled action has no signers, and leaves a receipt.
-    assert_eq!(codes(&mut chain, 99, |context| take(context, account(1))), [0, Fault::Forbidden as u16]);
+    assert_eq!(
+        codes(&mut chain, 99, |context| take(context, account(1))),
+        [0, Fault::Forbidden as u16]
+    );
     assert_eq!(chain.balance(&account(4)), 1002);
 }
 
@@ -92,18 +137,34 @@ fn work_is_limited_per_transaction_and_per_block() {
         context.put(&OWN, &Position(0), &0);
         while context.get(&OWN, &Position(0)).is_some() {}
     };
-    let next = |ahead| chain.next(account(1), ahead, &[1], Body { module: 99, payload: vec![] });
+    let next = |ahead| {
+        chain.next(
+            account(1),
+            ahead,
+            &[1],
+            Body {
+                module: 99,
+                payload: vec![],
+            },
+        )
+    };
     let fitting = (BLOCK_WORK / TRANSACTION_WORK) as usize;
     let mut transactions: Vec<_> = (0..=fitting as u64).map(next).collect();
     transactions.push(chain.decision(&crate::council::Act::ModuleParameters(vec![])));
     let outcomes = chain.run_with(&Rogue(endless), transactions).outcomes;
-    let is_cut_off =
-        |outcome: &Outcome| matches!(outcome, Outcome::Done(r) if r.code == Fault::OutOfWork as u16);
+    let is_cut_off = |outcome: &Outcome| matches!(outcome, Outcome::Done(r) if r.code == Fault::OutOfWork as u16);
     assert!(outcomes[..fitting].iter().all(is_cut_off));
-    assert!(matches!(outcomes[fitting..], [Outcome::Skipped(_, Skipped::BlockFull), Outcome::Done(_)]));
+    assert!(matches!(
+        outcomes[fitting..],
+        [Outcome::Skipped(_, Skipped::BlockFull), Outcome::Done(_)]
+    ));
     assert!(!chain.state.contains_key(&OWN.key(&Position(0))));
     // The transaction itself costs 256.
-    assert_eq!(codes(&mut chain, 99, |context| _ = context.charge(TRANSACTION_WORK - 256)), [0]);
+    assert_eq!(
+        codes(&mut chain, 99, |context| _ =
+            context.charge(TRANSACTION_WORK - 256)),
+        [0]
+    );
     let too_much: Action = |context| _ = context.charge(TRANSACTION_WORK - 255);
     assert_eq!(codes(&mut chain, 99, too_much), [Fault::OutOfWork as u16]);
 }

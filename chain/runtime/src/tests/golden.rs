@@ -26,11 +26,22 @@ fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<
     let place = (state_root(&chain.state), chain.state.len() as u64);
     let checkpoint = Checkpoint::behind(&done.header, &chain.state, place).unwrap();
     let config = checkpoint.parameters.config();
-    if done.change.as_ref().is_some_and(|change| config.epoch_end(change.asked()) == done.header.sequence) {
+    if done
+        .change
+        .as_ref()
+        .is_some_and(|change| config.epoch_end(change.asked()) == done.header.sequence)
+    {
         chain.epoch.0 += 1;
     }
-    let is_due = done.header.sequence.0.is_multiple_of(config.checkpoint_interval);
-    (done, is_due.then(|| AccountId(checkpoint.digest().0).to_string()))
+    let is_due = done
+        .header
+        .sequence
+        .0
+        .is_multiple_of(config.checkpoint_interval);
+    (
+        done,
+        is_due.then(|| AccountId(checkpoint.digest().0).to_string()),
+    )
 }
 
 /// Replays a chain, and compares its checkpoint digests with the recorded ones.
@@ -51,25 +62,42 @@ fn replay(bytes: &[u8], expected: &str) -> Chain {
 
 #[test]
 fn golden_chains_replay_to_the_same_checkpoints() {
-    let chain =
-        replay(include_bytes!("../../golden/chain.bin"), include_str!("../../golden/checkpoints.txt"));
+    let chain = replay(
+        include_bytes!("../../golden/chain.bin"),
+        include_str!("../../golden/checkpoints.txt"),
+    );
     assert_eq!((chain.sequence, chain.epoch), (200, Epoch(2)));
-    let acts = replay(include_bytes!("../../golden/acts.bin"), include_str!("../../golden/acts.txt"));
+    let acts = replay(
+        include_bytes!("../../golden/acts.bin"),
+        include_str!("../../golden/acts.txt"),
+    );
     assert_eq!((acts.sequence, acts.epoch), (40, Epoch(0)));
-    let second =
-        replay(include_bytes!("../../golden/protocol-2.bin"), include_str!("../../golden/protocol-2.txt"));
-    assert_eq!(wmall_ledger::Reader(&second.state).protocol(), Ok((2, None)));
+    let second = replay(
+        include_bytes!("../../golden/protocol-2.bin"),
+        include_str!("../../golden/protocol-2.txt"),
+    );
+    assert_eq!(
+        wmall_ledger::Reader(&second.state).protocol(),
+        Ok((2, None))
+    );
 }
 
 /// Regenerates the golden chain. A version that needs this can no longer follow any existing chain.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
 fn make_the_golden_chain() {
-    let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 2 });
+    let genesis = genesis(FeeRule {
+        asset: POINTS,
+        base: 1,
+        per_byte: 0,
+        per_leaf: 2,
+    });
     let mut chain = Chain::of(&genesis);
     let mut state = 1u64;
     let mut roll = |sides: u64| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % sides
     };
     let mut nonces = BTreeMap::<AccountId, u64>::new();
@@ -80,7 +108,12 @@ fn make_the_golden_chain() {
         let mut transactions = Vec::new();
         let mut add = |sender: AccountId, payer: Option<AccountId>, by: &[u8], body: Body| {
             let nonce = next.entry(sender).or_default();
-            let unsigned = Unsigned { sender, max_fee: 40, fee_payer: payer, ..chain.act(0, *nonce, body) };
+            let unsigned = Unsigned {
+                sender,
+                max_fee: 40,
+                fee_payer: payer,
+                ..chain.act(0, *nonce, body)
+            };
             transactions.push(signed(unsigned, by));
             *nonce += 1;
         };
@@ -89,34 +122,86 @@ fn make_the_golden_chain() {
             let to = roll(12) as u8;
             let units = roll(60);
             let body = match roll(16) {
-                0 => Act::Create { name: format!("voucher {sequence}"), decimals: to }.body(),
-                1 => Act::Issue { asset: AssetId(roll(3) as u32), to: account(to), units }.body(),
-                2 => Act::Burn { asset: POINTS, units }.body(),
-                3 => Record { topic: "receipts".into(), data: vec![to; units as usize] }.body(),
-                4 => SetKeys { keys: rising(who..who + 2), threshold: 1 }.body(),
-                5 => Body { module: 99, payload: vec![to] },
+                0 => Act::Create {
+                    name: format!("voucher {sequence}"),
+                    decimals: to,
+                }
+                .body(),
+                1 => Act::Issue {
+                    asset: AssetId(roll(3) as u32),
+                    to: account(to),
+                    units,
+                }
+                .body(),
+                2 => Act::Burn {
+                    asset: POINTS,
+                    units,
+                }
+                .body(),
+                3 => Record {
+                    topic: "receipts".into(),
+                    data: vec![to; units as usize],
+                }
+                .body(),
+                4 => SetKeys {
+                    keys: rising(who..who + 2),
+                    threshold: 1,
+                }
+                .body(),
+                5 => Body {
+                    module: 99,
+                    payload: vec![to],
+                },
                 _ => transfer(to, units),
             };
             add(account(who), None, &[who], body);
         }
         if sequence == 30 {
             let signer = Ed25519Signer(key(25));
-            let joining = Ready::sign(&chain.id, Epoch(0), "validator-25:7500".into(), (public(25), &signer));
+            let joining = Ready::sign(
+                &chain.id,
+                Epoch(0),
+                "validator-25:7500".into(),
+                (public(25), &signer),
+            );
             let keys = [20, 25, 22, 23].map(public).to_vec();
             add(
                 council(),
                 Some(account(0)),
                 &[0, 30, 31],
-                Decision::Membership { keys, joining: vec![joining] }.body(),
+                Decision::Membership {
+                    keys,
+                    joining: vec![joining],
+                }
+                .body(),
             );
         }
         if sequence == 31 {
-            let fees = FeeRule { asset: POINTS, base: 2, per_byte: 0, per_leaf: 1 };
-            let next = Parameters { max_batches: 32, fees, ..genesis.parameters };
-            add(council(), Some(account(0)), &[0, 30, 32], Decision::Parameters(next).body());
+            let fees = FeeRule {
+                asset: POINTS,
+                base: 2,
+                per_byte: 0,
+                per_leaf: 1,
+            };
+            let next = Parameters {
+                max_batches: 32,
+                fees,
+                ..genesis.parameters
+            };
+            add(
+                council(),
+                Some(account(0)),
+                &[0, 30, 32],
+                Decision::Parameters(next).body(),
+            );
         }
         if sequence == 110 {
-            add(account(25), None, &[25], Duty::Rejoin { nonce: Nonce(7) }.body());
+            add(
+                account(25),
+                None,
+                &[25],
+                Duty::Rejoin { nonce: Nonce(7) }.body(),
+            );
         }
         blocks.push(transactions.clone());
         let (done, checkpoint) = step(&mut chain, transactions.clone());
@@ -126,10 +211,17 @@ fn make_the_golden_chain() {
             *nonces.entry(transaction.unsigned.sender).or_default() += u64::from(used);
         }
     }
-    save(["chain.bin", "checkpoints.txt"], &Golden { genesis, blocks }, &checkpoints);
+    save(
+        ["chain.bin", "checkpoints.txt"],
+        &Golden { genesis, blocks },
+        &checkpoints,
+    );
 }
 
-#[expect(clippy::disallowed_methods, reason = "the files are for the repository, and no part of the ledger")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the files are for the repository, and no part of the ledger"
+)]
 fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
     std::fs::create_dir_all(&folder).unwrap();
@@ -142,7 +234,12 @@ fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
 fn make_the_golden_chain_of_acts() {
-    let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
+    let genesis = genesis(FeeRule {
+        asset: POINTS,
+        base: 1,
+        per_byte: 0,
+        per_leaf: 0,
+    });
     let mut chain = Chain::of(&genesis);
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
@@ -150,8 +247,18 @@ fn make_the_golden_chain_of_acts() {
     for sequence in 1..=40u64 {
         let lane = ((sequence - 1) % 16) as u8;
         let at_ms = chain.now + sequence + 7;
-        let later = Act::Schedule { asset: POINTS, to: account(2), units: 2, at_ms }.body();
-        let units = Unsigned { lane, max_fee: 40, ..chain.act(1, (sequence - 1) / 16, later) };
+        let later = Act::Schedule {
+            asset: POINTS,
+            to: account(2),
+            units: 2,
+            at_ms,
+        }
+        .body();
+        let units = Unsigned {
+            lane,
+            max_fee: 40,
+            ..chain.act(1, (sequence - 1) / 16, later)
+        };
         let mut transactions = vec![signed(units, &[1])];
         let mut tell = |who: u8, duty: Duty| {
             let nonce = duties.entry(who).or_default();
@@ -166,19 +273,37 @@ fn make_the_golden_chain_of_acts() {
                 let kind = VoteKind::Prepare;
                 let view = View(1);
                 let sequence = Sequence(sequence);
-                let vote = Vote { epoch: Epoch(0), kind, view, sequence, digest: Digest([digest; 32]) };
+                let vote = Vote {
+                    epoch: Epoch(0),
+                    kind,
+                    view,
+                    sequence,
+                    digest: Digest([digest; 32]),
+                };
                 vote.sign(&chain.id, Seat(2), &Ed25519Signer(key(22)) as &dyn Signer)
             };
-            let evidence = Evidence { seat: Seat(2), first: vote(1), second: vote(2) };
+            let evidence = Evidence {
+                seat: Seat(2),
+                first: vote(1),
+                second: vote(2),
+            };
             tell(21, Duty::Evidence(evidence.encode()));
         }
         blocks.push(transactions.clone());
         let (done, checkpoint) = step(&mut chain, transactions);
-        assert!(done.outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(r) if r.code == 0)));
+        assert!(
+            done.outcomes
+                .iter()
+                .all(|outcome| matches!(outcome, Outcome::Done(r) if r.code == 0))
+        );
         checkpoints.extend(checkpoint);
     }
     assert!(chain.balance(&account(2)) > 1000, "units have come");
-    save(["acts.bin", "acts.txt"], &Golden { genesis, blocks }, &checkpoints);
+    save(
+        ["acts.bin", "acts.txt"],
+        &Golden { genesis, blocks },
+        &checkpoints,
+    );
 }
 
 /// Regenerates the chain that is upgraded to protocol 2, and then uses each of its actions.
@@ -186,7 +311,12 @@ fn make_the_golden_chain_of_acts() {
 #[ignore = "manual: writes the files that the test above reads"]
 fn make_the_golden_chain_of_protocol_2() {
     use crate::issuers::Act as Issuer;
-    let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 1 });
+    let genesis = genesis(FeeRule {
+        asset: POINTS,
+        base: 1,
+        per_byte: 0,
+        per_leaf: 1,
+    });
     let mut chain = Chain::of(&genesis);
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
@@ -202,46 +332,127 @@ fn make_the_golden_chain_of_protocol_2() {
                     note: Default::default(),
                 }
                 .body(),
-                _ => {
-                    super::protocol_2::any_act((to % 3, (units % 40).into(), kind % 13), chain.now + sequence)
-                }
+                _ => super::protocol_2::any_act(
+                    (to % 3, (units % 40).into(), kind % 13),
+                    chain.now + sequence,
+                ),
             };
             chain.next(account(who), 0, &[who], body)
         };
         let mut transactions: Vec<_> = (0..2).map(act).collect();
         let tea = AssetId(1);
-        let open =
-            crate::query("payments", serde_json::json!({ "holds": { "from": 0 } }), &chain.state).unwrap();
-        if let Some(hold) = open[0]["id"].as_str().map(|id| id.parse().unwrap()).filter(|_| sequence % 3 > 0)
+        let open = crate::query(
+            "payments",
+            serde_json::json!({ "holds": { "from": 0 } }),
+            &chain.state,
+        )
+        .unwrap();
+        if let Some(hold) = open[0]["id"]
+            .as_str()
+            .map(|id| id.parse().unwrap())
+            .filter(|_| sequence % 3 > 0)
         {
-            let settle =
-                [crate::payments::Act::Capture { hold, units: 4 }, crate::payments::Act::Void { hold }];
-            transactions.push(chain.next(account(2), 0, &[2], settle[sequence as usize % 3 - 1].body()));
+            let settle = [
+                crate::payments::Act::Capture { hold, units: 4 },
+                crate::payments::Act::Void { hold },
+            ];
+            transactions.push(chain.next(
+                account(2),
+                0,
+                &[2],
+                settle[sequence as usize % 3 - 1].body(),
+            ));
         }
-        let terms = wmall_ledger::AssetTerms { symbol: "TEA".into(), cap: Some(50), freezable: true };
+        let terms = wmall_ledger::AssetTerms {
+            symbol: "TEA".into(),
+            cap: Some(50),
+            freezable: true,
+        };
         let of_issuer = match sequence {
-            40 | 60 => Some(Issuer::Create { name: "tea".into(), decimals: 1, terms }.body()),
-            61 | 62 => Some(Act::Issue { asset: tea, to: account(5), units: 30 }.body()),
-            63 => Some(Issuer::Freeze { asset: tea, account: account(5), frozen: true }.body()),
-            64 => Some(Act::Burn { asset: tea, units: 1 }.body()),
-            65 => Some(Issuer::SetIssuer { asset: tea, issuer: account(6) }.body()),
-            66 => Some(Act::Create { name: "plain".into(), decimals: 0 }.body()),
-            67 => Some(Issuer::SetSymbol { asset: AssetId(2), symbol: "PLAIN".into() }.body()),
+            40 | 60 => Some(
+                Issuer::Create {
+                    name: "tea".into(),
+                    decimals: 1,
+                    terms,
+                }
+                .body(),
+            ),
+            61 | 62 => Some(
+                Act::Issue {
+                    asset: tea,
+                    to: account(5),
+                    units: 30,
+                }
+                .body(),
+            ),
+            63 => Some(
+                Issuer::Freeze {
+                    asset: tea,
+                    account: account(5),
+                    frozen: true,
+                }
+                .body(),
+            ),
+            64 => Some(
+                Act::Burn {
+                    asset: tea,
+                    units: 1,
+                }
+                .body(),
+            ),
+            65 => Some(
+                Issuer::SetIssuer {
+                    asset: tea,
+                    issuer: account(6),
+                }
+                .body(),
+            ),
+            66 => Some(
+                Act::Create {
+                    name: "plain".into(),
+                    decimals: 0,
+                }
+                .body(),
+            ),
+            67 => Some(
+                Issuer::SetSymbol {
+                    asset: AssetId(2),
+                    symbol: "PLAIN".into(),
+                }
+                .body(),
+            ),
             _ => None,
         };
         transactions.extend(of_issuer.map(|body| chain.next(account(5), 0, &[5], body)));
         let decision = match sequence {
             4 => Some(chain.upgrade(2, &[20, 21, 22])),
             5 => Some(chain.upgrade(2, &[20, 21, 22, 23])),
-            55 => Some(Decision::ModuleParameters(vec![("ledger.restricted".into(), 1)])),
-            56 => Some(Decision::Permit { account: account(7), permitted: true }),
-            57 => Some(Decision::SpendFees { asset: POINTS, to: account(7), units: 20 }),
-            58 => Some(Decision::Membership { keys: rising(20..24), joining: vec![] }),
+            55 => Some(Decision::ModuleParameters(vec![(
+                "ledger.restricted".into(),
+                1,
+            )])),
+            56 => Some(Decision::Permit {
+                account: account(7),
+                permitted: true,
+            }),
+            57 => Some(Decision::SpendFees {
+                asset: POINTS,
+                to: account(7),
+                units: 20,
+            }),
+            58 => Some(Decision::Membership {
+                keys: rising(20..24),
+                joining: vec![],
+            }),
             _ => None,
         };
         transactions.extend(decision.map(|act| chain.decision(&act)));
         blocks.push(transactions.clone());
         checkpoints.extend(step(&mut chain, transactions).1);
     }
-    save(["protocol-2.bin", "protocol-2.txt"], &Golden { genesis, blocks }, &checkpoints);
+    save(
+        ["protocol-2.bin", "protocol-2.txt"],
+        &Golden { genesis, blocks },
+        &checkpoints,
+    );
 }

@@ -11,12 +11,27 @@ fn only_members_commit_and_a_purge_keeps_the_commitment() {
     let mut chain = Chain::of(&third(FeeRule::FREE));
     let collection = || String::from("invoices");
     let id = [7; 32];
-    let create = Act::Create { collection: collection(), bucket: "files".into() };
-    let member =
-        |who, is_member| Act::SetMember { collection: collection(), account: account(who), is_member };
-    let commit = Act::Commit { collection: collection(), id };
-    let purge = Act::Purge { collection: collection(), id };
-    assert_eq!(chain.send(1, Act::Register { key: [0; 32] }.body()), Code::OutOfBounds as u16);
+    let create = Act::Create {
+        collection: collection(),
+        bucket: "files".into(),
+    };
+    let member = |who, is_member| Act::SetMember {
+        collection: collection(),
+        account: account(who),
+        is_member,
+    };
+    let commit = Act::Commit {
+        collection: collection(),
+        id,
+    };
+    let purge = Act::Purge {
+        collection: collection(),
+        id,
+    };
+    assert_eq!(
+        chain.send(1, Act::Register { key: [0; 32] }.body()),
+        Code::OutOfBounds as u16
+    );
     (1..4).for_each(|who| register(&mut chain, who));
     let steps = [
         (1, &create, 0),
@@ -35,9 +50,15 @@ fn only_members_commit_and_a_purge_keeps_the_commitment() {
         (1, &member(2, false), 0),
         (2, &commit, 1902),
     ];
-    steps
-        .iter()
-        .for_each(|(who, act, code)| assert_eq!(chain.send(*who, act.body()), *code, "{who}: {act:?}"));
-    let record = Reader(&chain.state).get(&RECORDS, &record_position(0, &id)).unwrap().unwrap();
-    assert_eq!((record.id, record.author, record.purged_ms.is_some()), (id, account(2), true));
+    steps.iter().for_each(|(who, act, code)| {
+        assert_eq!(chain.send(*who, act.body()), *code, "{who}: {act:?}")
+    });
+    let record = Reader(&chain.state)
+        .get(&RECORDS, &record_position(0, &id))
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        (record.id, record.author, record.purged_ms.is_some()),
+        (id, account(2), true)
+    );
 }

@@ -3,7 +3,10 @@
 //! `make record-chains` selects them from the chains that the other tests run. They keep their transactions and
 //! zero-knowledge proofs as bytes, so a change to a test or to a prover does not change them.
 
-#![expect(clippy::disallowed_methods, reason = "the files are test data, and no input of the ledger")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the files are test data, and no input of the ledger"
+)]
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -11,7 +14,9 @@ use std::path::{Path, PathBuf};
 
 use bincode::{Decode, Encode};
 use serde_json::Value;
-use wmall_ledger::{Context, LedgerEvent, ModuleParameter, NEWEST_PROTOCOL, Reader, Runtime, decode};
+use wmall_ledger::{
+    Context, LedgerEvent, ModuleParameter, NEWEST_PROTOCOL, Reader, Runtime, decode,
+};
 
 use super::recorder::{self, RecordedBlock, Recording};
 use super::*;
@@ -19,9 +24,18 @@ use crate::framework::registry::Registry;
 
 /// The BLAKE3 hash of each released protocol's file. These files never change.
 const RELEASED: [(u16, &str); 3] = [
-    (2, "3b9828183bfa02e4bfdeacd9df0c1816b42f160ab5d99296a557bc8515ffd949"),
-    (3, "076c085ca251f661bef7778d396d41e2a803c7c0b66550661f54fba1ed265149"),
-    (4, "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49"),
+    (
+        2,
+        "3b9828183bfa02e4bfdeacd9df0c1816b42f160ab5d99296a557bc8515ffd949",
+    ),
+    (
+        3,
+        "076c085ca251f661bef7778d396d41e2a803c7c0b66550661f54fba1ed265149",
+    ),
+    (
+        4,
+        "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49",
+    ),
 ];
 /// A case that needs more blocks than this is left out, which keeps a file below 1 MiB.
 const MAX_BYTES_PER_CASE: usize = 24_000;
@@ -60,10 +74,14 @@ struct Packed {
 impl Packed {
     fn add(&mut self, mut recording: Recording) {
         let index_of = |block: RecordedBlock| {
-            let index = self.blocks.iter().position(|known| known.hash == block.hash).unwrap_or_else(|| {
-                self.blocks.push(block);
-                self.blocks.len() - 1
-            });
+            let index = self
+                .blocks
+                .iter()
+                .position(|known| known.hash == block.hash)
+                .unwrap_or_else(|| {
+                    self.blocks.push(block);
+                    self.blocks.len() - 1
+                });
             u16::try_from(index).unwrap()
         };
         let indexes = recording.blocks.drain(..).map(index_of).collect();
@@ -72,25 +90,35 @@ impl Packed {
 
     fn recordings(&self) -> impl Iterator<Item = Recording> {
         self.chains.iter().map(|(chain, indexes)| Recording {
-            blocks: indexes.iter().map(|index| self.blocks[usize::from(*index)].clone()).collect(),
+            blocks: indexes
+                .iter()
+                .map(|index| self.blocks[usize::from(*index)].clone())
+                .collect(),
             ..chain.clone()
         })
     }
 }
 
 fn variant_of(payload: &[u8], variants: u32) -> u32 {
-    payload.first_chunk().filter(|_| variants > 1).map_or(0, |index| u32::from_le_bytes(*index))
+    payload
+        .first_chunk()
+        .filter(|_| variants > 1)
+        .map_or(0, |index| u32::from_le_bytes(*index))
 }
 
 fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<Case>) {
     match value {
         Value::Object(fields) => {
-            fields.iter().for_each(|(name, value)| add_fields(&format!("{path}.{name}"), value, cases));
+            fields
+                .iter()
+                .for_each(|(name, value)| add_fields(&format!("{path}.{name}"), value, cases));
         }
         Value::Array(items) => items.iter().for_each(|item| add_fields(path, item, cases)),
         Value::Null | Value::Bool(_) => cases.extend([Case::Field(format!("{path}={value}"))]),
         // A variant without data is a string.
-        Value::String(word) if word.len() > 2 && word.chars().all(|c| c.is_ascii_lowercase() || c == '_') => {
+        Value::String(word)
+            if word.len() > 2 && word.chars().all(|c| c.is_ascii_lowercase() || c == '_') =>
+        {
             cases.insert(Case::Field(format!("{path}={word}")));
         }
         _ => cases.extend([Case::Field(path.into())]),
@@ -165,12 +193,19 @@ fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>)
         && let Ok(module) = crate::framework::registry::find(body.module)
     {
         let variant = variant_of(&body.payload, (module.act_variants)());
-        cases.insert(Case::Action { module: module.name, variant, code: receipt.code });
+        cases.insert(Case::Action {
+            module: module.name,
+            variant,
+            code: receipt.code,
+        });
     }
     if receipt.code != 0 {
         return;
     }
-    if receipt.ledger_events().any(|event| matches!(event, LedgerEvent::Scheduled { module: 0, .. })) {
+    if receipt
+        .ledger_events()
+        .any(|event| matches!(event, LedgerEvent::Scheduled { module: 0, .. }))
+    {
         cases.insert(Case::HoldExpired);
     }
     let events = receipt.events.iter().filter_map(crate::decode_event);
@@ -182,8 +217,15 @@ fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>)
 /// Returns the new cases of each block, and stops before the first block whose hash differs from the recorded hash.
 /// Only blocks that run under `protocol` have cases.
 fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
-    let mut chain = Chain::launched(&recording.genesis, &serde_json::from_str(&recording.sections).unwrap());
-    assert_eq!(state_root(&chain.state), recording.first_root, "the first state differs");
+    let mut chain = Chain::launched(
+        &recording.genesis,
+        &serde_json::from_str(&recording.sections).unwrap(),
+    );
+    assert_eq!(
+        state_root(&chain.state),
+        recording.first_root,
+        "the first state differs"
+    );
     let mut seen = BTreeSet::new();
     let blocks = recording.blocks.iter().map_while(|block| {
         let runtime = Observed::default();
@@ -193,7 +235,14 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
         let mut cases = runtime.0.into_inner();
         for (index, outcome) in done.outcomes.iter().enumerate() {
             if let Outcome::Done(receipt) = outcome {
-                add_cases(block.transactions.get(index).map(|sent| &sent.unsigned.body), receipt, &mut cases);
+                add_cases(
+                    block
+                        .transactions
+                        .get(index)
+                        .map(|sent| &sent.unsigned.body),
+                    receipt,
+                    &mut cases,
+                );
             }
         }
         if Reader(&chain.state).protocol().unwrap().0 != protocol {
@@ -212,8 +261,12 @@ fn replay_protocol(protocol: u16) -> BTreeSet<Case> {
     for (index, recording) in packed.recordings().enumerate() {
         let blocks = replay(&recording, protocol);
         if let Some(block) = recording.blocks.get(blocks.len()) {
-            let actions =
-                Vec::from_iter(block.transactions.iter().map(|sent| crate::describe(&sent.unsigned.body)));
+            let actions = Vec::from_iter(
+                block
+                    .transactions
+                    .iter()
+                    .map(|sent| crate::describe(&sent.unsigned.body)),
+            );
             panic!(
                 "protocol {protocol}, chain {index}: block {} has another hash: {actions:?}",
                 blocks.len() + 1
@@ -227,7 +280,10 @@ fn replay_protocol(protocol: u16) -> BTreeSet<Case> {
 #[test]
 fn recordings_of_released_protocols_are_unchanged() {
     for (protocol, hash) in RELEASED {
-        assert_eq!(blake3::hash(&std::fs::read(file_of(protocol)).unwrap()).to_string(), hash);
+        assert_eq!(
+            blake3::hash(&std::fs::read(file_of(protocol)).unwrap()).to_string(),
+            hash
+        );
     }
 }
 
@@ -243,7 +299,11 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
     let mut missing = vec![Case::HoldExpired];
     for found in Modules::ALL {
         let module = found.name;
-        missing.extend((0..(found.act_variants)()).map(|variant| Case::Action { module, variant, code: 0 }));
+        missing.extend((0..(found.act_variants)()).map(|variant| Case::Action {
+            module,
+            variant,
+            code: 0,
+        }));
         missing.extend((0..(found.due_variants)()).map(|variant| Case::Scheduled {
             module,
             variant,
@@ -254,7 +314,10 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
     // This code follows an action that has succeeded, but is only valid in a proposal.
     let code = crate::wmall::NEEDS_PROPOSAL;
     missing.retain(|case| !matches!(*case, Case::Action { module, variant, .. } if cases.contains(&Case::Action { module, variant, code })));
-    assert!(missing.is_empty(), "use these in a test, and run `make record-chains`: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "use these in a test, and run `make record-chains`: {missing:?}"
+    );
 }
 
 /// Repeatedly adds the start of a chain that has the most new cases per new byte.
@@ -262,14 +325,25 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
 #[ignore = "manual: `make record-chains` runs it"]
 fn select_recordings() {
     let protocol = std::env::var("WMALL_PROTOCOL").unwrap().parse().unwrap();
-    assert!(RELEASED.iter().all(|(released, _)| *released != protocol), "protocol {protocol} is released");
-    let files = recorder::directory().read_dir().unwrap().map(|entry| entry.unwrap().path());
+    assert!(
+        RELEASED.iter().all(|(released, _)| *released != protocol),
+        "protocol {protocol} is released"
+    );
+    let files = recorder::directory()
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     let read = |path| decode::<Recording>(&std::fs::read(path).unwrap()).unwrap();
     let recordings = Vec::from_iter(BTreeSet::from_iter(files).into_iter().map(read));
     // Some tests edit the state, and their chains replay only up to that point.
-    let mut uncovered = Vec::from_iter(recordings.iter().map(|recording| replay(recording, protocol)));
-    let sizes_of =
-        |recording: &Recording| Vec::from_iter(recording.blocks.iter().map(|block| encode(block).len()));
+    let mut uncovered = Vec::from_iter(
+        recordings
+            .iter()
+            .map(|recording| replay(recording, protocol)),
+    );
+    let sizes_of = |recording: &Recording| {
+        Vec::from_iter(recording.blocks.iter().map(|block| encode(block).len()))
+    };
     let mut sizes = Vec::from_iter(recordings.iter().map(sizes_of));
     let mut lengths = BTreeMap::new();
     loop {
@@ -288,10 +362,19 @@ fn select_recordings() {
         }
         lengths.insert(best, length);
         let covered = BTreeSet::from_iter(uncovered[best][..length].iter().flatten().cloned());
-        uncovered.iter_mut().flatten().for_each(|cases| cases.retain(|case| !covered.contains(case)));
+        uncovered
+            .iter_mut()
+            .flatten()
+            .for_each(|cases| cases.retain(|case| !covered.contains(case)));
         for (recording, sizes) in recordings.iter().zip(&mut sizes) {
-            let pairs = recording.blocks.iter().zip(&recordings[best].blocks[..length]);
-            sizes[..pairs.take_while(|(own, kept)| own.hash == kept.hash).count()].fill(0);
+            let pairs = recording
+                .blocks
+                .iter()
+                .zip(&recordings[best].blocks[..length]);
+            sizes[..pairs
+                .take_while(|(own, kept)| own.hash == kept.hash)
+                .count()]
+                .fill(0);
         }
     }
     let mut selected = Packed::default();
@@ -308,14 +391,28 @@ pub(super) fn samples() -> Vec<Vec<Transaction>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for protocol in 3..=NEWEST_PROTOCOL {
         let packed: Packed = decode(&std::fs::read(file_of(protocol)).unwrap()).unwrap();
-        for sent in packed.blocks.into_iter().flat_map(|block| block.transactions) {
+        for sent in packed
+            .blocks
+            .into_iter()
+            .flat_map(|block| block.transactions)
+        {
             let body = &sent.unsigned.body;
             if crate::check(body, NEWEST_PROTOCOL).is_ok() {
-                let variants = (crate::framework::registry::find(body.module).unwrap().act_variants)();
-                all.entry((body.module, variant_of(&body.payload, variants))).or_default().push(sent);
+                let variants = (crate::framework::registry::find(body.module)
+                    .unwrap()
+                    .act_variants)();
+                all.entry((body.module, variant_of(&body.payload, variants)))
+                    .or_default()
+                    .push(sent);
             }
         }
     }
-    assert_eq!(all.len() as u32, Modules::ALL.iter().map(|module| (module.act_variants)()).sum::<u32>());
+    assert_eq!(
+        all.len() as u32,
+        Modules::ALL
+            .iter()
+            .map(|module| (module.act_variants)())
+            .sum::<u32>()
+    );
     all.into_values().collect()
 }

@@ -2,7 +2,10 @@
 //!
 //! With `WMALL_RECORD=PROTOCOL`, every test chain starts at that protocol and is saved when it is dropped.
 
-#![expect(clippy::disallowed_methods, reason = "the files are test data, and no input of the ledger")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the files are test data, and no input of the ledger"
+)]
 
 use std::path::{Path, PathBuf};
 
@@ -46,7 +49,11 @@ pub(super) fn directory() -> PathBuf {
 pub(super) struct Recorder(Option<Recording>);
 
 impl Recorder {
-    pub(super) fn start(genesis: &Genesis, sections: &Sections, state: &BTreeMap<Key, Vec<u8>>) -> Self {
+    pub(super) fn start(
+        genesis: &Genesis,
+        sections: &Sections,
+        state: &BTreeMap<Key, Vec<u8>>,
+    ) -> Self {
         Self(protocol().map(|_| Recording {
             genesis: genesis.clone(),
             sections: serde_json::to_string(sections).unwrap(),
@@ -57,15 +64,27 @@ impl Recorder {
 
     pub(super) fn add(&mut self, block: Block, hash: Digest) {
         let Some(recording) = &mut self.0 else { return };
-        let Block { epoch, time, transactions, .. } = block;
+        let Block {
+            epoch,
+            time,
+            transactions,
+            ..
+        } = block;
         if transactions.len() > MAX_TRANSACTIONS || recording.blocks.len() == MAX_BLOCKS {
             return self.save();
         }
-        recording.blocks.push(RecordedBlock { epoch, time, transactions, hash });
+        recording.blocks.push(RecordedBlock {
+            epoch,
+            time,
+            transactions,
+            hash,
+        });
     }
 
     fn save(&mut self) {
-        let Some(recording) = self.0.take() else { return };
+        let Some(recording) = self.0.take() else {
+            return;
+        };
         let bytes = encode(&recording);
         std::fs::create_dir_all(directory()).unwrap();
         std::fs::write(directory().join(blake3::hash(&bytes).to_string()), bytes).unwrap();

@@ -9,26 +9,49 @@ use crate::shielded::{Act, Move, NOTES, Output, POOLS, SEALED_BYTES};
 const BAD_PROOF: u16 = Fault::BadProof as u16;
 
 pub(super) fn third(fees: FeeRule) -> Genesis {
-    Genesis { version: Genesis::version_for(3), ..genesis(fees) }
+    Genesis {
+        version: Genesis::version_for(3),
+        ..genesis(fees)
+    }
 }
 
 pub(super) fn register(chain: &mut Chain, who: u8) {
-    assert_eq!(chain.send(who, crate::private::Act::Register { key: [who + 9; 32] }.body()), 0);
+    assert_eq!(
+        chain.send(
+            who,
+            crate::private::Act::Register { key: [who + 9; 32] }.body()
+        ),
+        0
+    );
 }
 
 fn enabled(fees: FeeRule) -> Chain {
     let mut chain = Chain::of(&third(fees));
     (0..4).for_each(|who| register(&mut chain, who));
-    let enable = Act::Enable { asset: POINTS, auditor: None }.body();
-    assert_eq!([chain.send(1, enable.clone()), chain.send(0, enable)], [Code::NotIssuer as u16, 0]);
+    let enable = Act::Enable {
+        asset: POINTS,
+        auditor: None,
+    }
+    .body();
+    assert_eq!(
+        [chain.send(1, enable.clone()), chain.send(0, enable)],
+        [Code::NotIssuer as u16, 0]
+    );
     chain
 }
 
 fn opening(units: u64, seed: u64) -> Opening {
-    Opening { units, seed: blake3::hash(&seed.to_le_bytes()).into() }
+    Opening {
+        units,
+        seed: blake3::hash(&seed.to_le_bytes()).into(),
+    }
 }
 
-fn action(spend: &[(u64, Opening)], (shield, unshield): (u64, u64), outputs: &[(u8, Opening)]) -> Move {
+fn action(
+    spend: &[(u64, Opening)],
+    (shield, unshield): (u64, u64),
+    outputs: &[(u8, Opening)],
+) -> Move {
     let output = |(who, opening): &(u8, Opening)| Output {
         owner: account(*who),
         commitment: opening.commitment(),
@@ -52,10 +75,17 @@ fn action(spend: &[(u64, Opening)], (shield, unshield): (u64, u64), outputs: &[(
 
 /// Returns the sender's next transaction, with a proof for `outputs`.
 fn proven(chain: &Chain, by: &[u8], action: Move, outputs: &[(u8, Opening)]) -> Transaction {
-    let mut unsigned =
-        Unsigned { max_fee: 900, ..chain.next(account(by[0]), 0, by, Act::Move(action).body()).unsigned };
+    let mut unsigned = Unsigned {
+        max_fee: 900,
+        ..chain
+            .next(account(by[0]), 0, by, Act::Move(action).body())
+            .unsigned
+    };
     let openings = Vec::from_iter(outputs.iter().map(|one| one.1));
-    crate::add_proof(&mut unsigned, |binding| amount::prove(binding, &openings, [0; 32])).unwrap();
+    crate::add_proof(&mut unsigned, |binding| {
+        amount::prove(binding, &openings, [0; 32])
+    })
+    .unwrap();
     signed(unsigned, by)
 }
 
@@ -66,7 +96,15 @@ fn send(
     public: (u64, u64),
     outputs: &[(u8, Opening)],
 ) -> u16 {
-    chain.one(proven(chain, &[who], action(spend, public, outputs), outputs)).unwrap().0
+    chain
+        .one(proven(
+            chain,
+            &[who],
+            action(spend, public, outputs),
+            outputs,
+        ))
+        .unwrap()
+        .0
 }
 
 #[test]
@@ -80,17 +118,30 @@ fn forged_actions_change_nothing() {
         2101,
         "a note spent twice in one action"
     );
-    assert_eq!(send(&mut chain, 2, &[(0, note)], (0, 0), &pay), 2101, "another account's note");
+    assert_eq!(
+        send(&mut chain, 2, &[(0, note)], (0, 0), &pay),
+        2101,
+        "another account's note"
+    );
     assert_eq!(
         send(&mut chain, 1, &[(0, opening(200, 0))], (0, 100), &pay),
         2102,
         "the state has the commitment"
     );
     assert_eq!(
-        send(&mut chain, 1, &[(0, note)], (0, 0), &[(1, opening(u64::MAX, 1)), (1, opening(101, 2))]),
+        send(
+            &mut chain,
+            1,
+            &[(0, note)],
+            (0, 0),
+            &[(1, opening(u64::MAX, 1)), (1, opening(101, 2))]
+        ),
         2102
     );
-    assert_eq!(send(&mut chain, 1, &[(0, note)], (0, 0), &[(7, opening(100, 1))]), 1900);
+    assert_eq!(
+        send(&mut chain, 1, &[(0, note)], (0, 0), &[(7, opening(100, 1))]),
+        1900
+    );
 
     // The proof covers every field, so it cannot be moved to another transaction or chain.
     let changes: [fn(&mut Unsigned); 4] = [
@@ -105,26 +156,51 @@ fn forged_actions_change_nothing() {
         assert_eq!(chain.one(signed(unsigned, &[1])), Ok((BAD_PROOF, 0)));
     }
     let good = proven(&chain, &[1], action(&[(0, note)], (0, 0), &pay), &pay);
-    assert_eq!([chain.one(good.clone()), chain.one(good)], [Ok((0, 0)), Err(Skipped::Used)]);
-    assert_eq!(send(&mut chain, 1, &[(0, note)], (0, 0), &pay), 2101, "a note spent again");
-    assert_eq!((send(&mut chain, 2, &[(1, pay[0].1)], (0, 60), &[]), chain.balance(&account(2))), (0, 1060));
+    assert_eq!(
+        [chain.one(good.clone()), chain.one(good)],
+        [Ok((0, 0)), Err(Skipped::Used)]
+    );
+    assert_eq!(
+        send(&mut chain, 1, &[(0, note)], (0, 0), &pay),
+        2101,
+        "a note spent again"
+    );
+    assert_eq!(
+        (
+            send(&mut chain, 2, &[(1, pay[0].1)], (0, 60), &[]),
+            chain.balance(&account(2))
+        ),
+        (0, 1060)
+    );
 }
 
 #[test]
 fn forged_proof_cannot_overdraw_the_pool() {
     let mut chain = enabled(FeeRule::FREE);
     let forged = opening(500, 1);
-    assert_eq!(send(&mut chain, 1, &[], (100, 0), &[(1, opening(100, 0))]), 0);
     assert_eq!(
-        chain.one(chain.next(
-            account(3),
-            0,
-            &[3],
-            crate::assets::Act::Transfer { asset: POINTS, outputs: vec![(pot(21, "pool"), 900)] }.body()
-        )),
+        send(&mut chain, 1, &[], (100, 0), &[(1, opening(100, 0))]),
+        0
+    );
+    assert_eq!(
+        chain.one(
+            chain.next(
+                account(3),
+                0,
+                &[3],
+                crate::assets::Act::Transfer {
+                    asset: POINTS,
+                    outputs: vec![(pot(21, "pool"), 900)]
+                }
+                .body()
+            )
+        ),
         Ok((0, 0))
     );
-    let (at, mut note) = Reader(&chain.state).scan(&NOTES, 0..=u128::MAX, 1).unwrap().remove(0);
+    let (at, mut note) = Reader(&chain.state)
+        .scan(&NOTES, 0..=u128::MAX, 1)
+        .unwrap()
+        .remove(0);
     note.output.commitment = forged.commitment();
     chain.state.insert(NOTES.key(&at), encode(&note));
     assert_eq!(send(&mut chain, 1, &[(0, forged)], (0, 500), &[]), 2104);
@@ -134,22 +210,56 @@ fn forged_proof_cannot_overdraw_the_pool() {
 fn an_auditor_must_sign() {
     let mut chain = enabled(FeeRule::FREE);
     let outputs = [(1, opening(5, 0))];
-    assert_eq!(chain.send(0, Act::Enable { asset: POINTS, auditor: Some(account(3)) }.body()), 0);
-    let mut audited = Move { auditor: Some(account(3)), ..action(&[], (5, 0), &outputs) };
+    assert_eq!(
+        chain.send(
+            0,
+            Act::Enable {
+                asset: POINTS,
+                auditor: Some(account(3))
+            }
+            .body()
+        ),
+        0
+    );
+    let mut audited = Move {
+        auditor: Some(account(3)),
+        ..action(&[], (5, 0), &outputs)
+    };
     audited.outputs[0].for_auditor = vec![0; SEALED_BYTES];
     assert_eq!(send(&mut chain, 1, &[], (5, 0), &outputs), 2103);
-    let codes = [&[1][..], &[1, 2], &[1, 3]]
-        .map(|by| chain.one(proven(&chain, by, audited.clone(), &outputs)).unwrap().0);
+    let codes = [&[1][..], &[1, 2], &[1, 3]].map(|by| {
+        chain
+            .one(proven(&chain, by, audited.clone(), &outputs))
+            .unwrap()
+            .0
+    });
     assert_eq!(codes, [2103, 2103, 0]);
 
-    let codes = [Some(account(2)), None, Some(account(3))]
-        .map(|auditor| chain.send(0, Act::Enable { asset: POINTS, auditor }.body()));
-    assert_eq!(codes, [0, 0, Code::OutOfBounds as u16], "notes without an auditor cannot be frozen by one");
+    let codes = [Some(account(2)), None, Some(account(3))].map(|auditor| {
+        chain.send(
+            0,
+            Act::Enable {
+                asset: POINTS,
+                auditor,
+            }
+            .body(),
+        )
+    });
+    assert_eq!(
+        codes,
+        [0, 0, Code::OutOfBounds as u16],
+        "notes without an auditor cannot be frozen by one"
+    );
 }
 
 #[test]
 fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
-    let mut chain = enabled(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
+    let mut chain = enabled(FeeRule {
+        asset: POINTS,
+        base: 1,
+        per_byte: 0,
+        per_leaf: 0,
+    });
     let outputs = [(1, opening(5, 0))];
     let good = proven(&chain, &[1], action(&[], (5, 0), &outputs), &outputs);
     assert_eq!(chain.one(good), Ok((0, 17)));
@@ -176,7 +286,9 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
     };
     let singly = |all: &[&Unsigned]| {
         assert_eq!(all.len() as u64, fitting);
-        all.iter().flat_map(|one| wmall_ledger::Runtime::verify_proofs(&Modules, &[one])).collect()
+        all.iter()
+            .flat_map(|one| wmall_ledger::Runtime::verify_proofs(&Modules, &[one]))
+            .collect()
     };
     assert_eq!(
         execute_with(&Modules, &chain.state, &block, &singly),
@@ -186,12 +298,21 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
         Outcome::Done(receipt) => Ok(receipt.code),
         Outcome::Skipped(_, why) => Err(*why),
     };
-    let codes: Vec<_> =
-        chain.run(block.transactions).outcomes.iter().skip(fitting as usize).map(code).collect();
+    let codes: Vec<_> = chain
+        .run(block.transactions)
+        .outcomes
+        .iter()
+        .skip(fitting as usize)
+        .map(code)
+        .collect();
     assert_eq!(
         codes,
-        [vec![Ok(0)], vec![Ok(BAD_PROOF); fitting as usize - 1], vec![Err(Skipped::BlockFull), Ok(0)]]
-            .concat()
+        [
+            vec![Ok(0)],
+            vec![Ok(BAD_PROOF); fitting as usize - 1],
+            vec![Err(Skipped::BlockFull), Ok(0)]
+        ]
+        .concat()
     );
 }
 

@@ -11,8 +11,15 @@ type Served = (Time, Transaction, (u16, u64));
 
 /// Returns an account's holding of points in `state`, or an empty holding.
 fn holding(state: &BTreeMap<Key, Vec<u8>>, of: &AccountId) -> Holding {
-    let none = Holding { asset: POINTS, balance: 0, entries: 0, head: [0; 32] };
-    state.get(&holding_key(of, POINTS)).map_or(none, |bytes| wmall_ledger::decode(bytes).unwrap())
+    let none = Holding {
+        asset: POINTS,
+        balance: 0,
+        entries: 0,
+        head: [0; 32],
+    };
+    state
+        .get(&holding_key(of, POINTS))
+        .map_or(none, |bytes| wmall_ledger::decode(bytes).unwrap())
 }
 
 fn statement(
@@ -30,7 +37,12 @@ fn statement(
     statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state, of))
 }
 
-const FEES: FeeRule = FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 2 };
+const FEES: FeeRule = FeeRule {
+    asset: POINTS,
+    base: 1,
+    per_byte: 0,
+    per_leaf: 2,
+};
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]

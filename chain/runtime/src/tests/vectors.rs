@@ -20,7 +20,8 @@ fn the_first_block_and_its_checkpoint_are_pinned() {
     let bytes = hash(&encode(&transaction));
     let header = chain.run(vec![transaction]).header;
     let root = state_root(&chain.state);
-    let checkpoint = Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
+    let checkpoint =
+        Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
     let expected = [
         "4109cbbed5de5d02c4805c1183af6ba9e7e0e4899dd86cd42b292fd102787a55",
         "f6c8d9f6223e6d12690e7a9619d0692f2fccf460cc9869ddaa2c0a169409d18e",
@@ -29,7 +30,14 @@ fn the_first_block_and_its_checkpoint_are_pinned() {
         "62ca9c25214e73bf28abcdb35e0589183220fd3e745228499ab9845377066e2d",
         "9c6ccdd37ade019cf4f34700483a2a3050d2d9e9bf30524c65c590e8ec764445",
     ];
-    let found = [chain.id.0, id, bytes, header.hash(), root, checkpoint.digest()];
+    let found = [
+        chain.id.0,
+        id,
+        bytes,
+        header.hash(),
+        root,
+        checkpoint.digest(),
+    ];
     assert_eq!(found.map(|digest| digest.to_string()), expected);
 }
 
@@ -38,23 +46,68 @@ fn payloads_receipts_and_the_history_are_pinned() {
     let asset = AssetId(1);
     let to = account(2);
     let units = 5;
-    let ready = Ready::sign(&Chain::free().id, Epoch(3), "v:1".into(), (public(24), &Ed25519Signer(key(24))));
-    let fees = FeeRule { asset, base: 2, per_byte: 3, per_leaf: 4 };
+    let ready = Ready::sign(
+        &Chain::free().id,
+        Epoch(3),
+        "v:1".into(),
+        (public(24), &Ed25519Signer(key(24))),
+    );
+    let fees = FeeRule {
+        asset,
+        base: 2,
+        per_byte: 3,
+        per_leaf: 4,
+    };
     let bodies = [
-        Act::Create { name: "miles".into(), decimals: 2 }.body(),
+        Act::Create {
+            name: "miles".into(),
+            decimals: 2,
+        }
+        .body(),
         Act::Issue { asset, to, units }.body(),
         Act::Burn { asset, units }.body(),
-        Act::Schedule { asset, to, units, at_ms: NOW }.body(),
-        Record { topic: "topic".into(), data: b"data".to_vec() }.body(),
-        SetKeys { keys: vec![public(1)], threshold: 1 }.body(),
-        Decision::Membership { keys: vec![public(24)], joining: vec![ready] }.body(),
-        Decision::Parameters(Parameters { fees, ..Parameters::default() }).body(),
+        Act::Schedule {
+            asset,
+            to,
+            units,
+            at_ms: NOW,
+        }
+        .body(),
+        Record {
+            topic: "topic".into(),
+            data: b"data".to_vec(),
+        }
+        .body(),
+        SetKeys {
+            keys: vec![public(1)],
+            threshold: 1,
+        }
+        .body(),
+        Decision::Membership {
+            keys: vec![public(24)],
+            joining: vec![ready],
+        }
+        .body(),
+        Decision::Parameters(Parameters {
+            fees,
+            ..Parameters::default()
+        })
+        .body(),
         Duty::Address("v:1".into()).body(),
         Duty::Rejoin { nonce: Nonce(7) }.body(),
         Duty::Evidence(b"evidence".to_vec()).body(),
     ];
-    let events = vec![Event { module: 2, topic: "t".into(), data: b"d".to_vec() }];
-    let receipt = Receipt { id: TransactionId([1; 32]), code: 20, fee: 9, events };
+    let events = vec![Event {
+        module: 2,
+        topic: "t".into(),
+        data: b"d".to_vec(),
+    }];
+    let receipt = Receipt {
+        id: TransactionId([1; 32]),
+        code: 20,
+        fee: 9,
+        events,
+    };
     let mut history = Frontier::default();
     (0..7).for_each(|n| history.push(&Digest([n; 32])));
     let expected = [

@@ -7,9 +7,15 @@ use super::*;
 
 fn transaction(sender: u8, nonce: u64) -> Transaction {
     let chain = ChainId(Digest([9; 32]));
-    let body = Body { module: 2, payload: vec![0; 100] };
+    let body = Body {
+        module: 2,
+        payload: vec![0; 100],
+    };
     let unsigned = Unsigned::new(&chain, AccountId([sender; 32]), nonce, 1000, body);
-    Transaction { unsigned, signatures: Vec::new() }
+    Transaction {
+        unsigned,
+        signatures: Vec::new(),
+    }
 }
 
 fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), Refused> {
@@ -28,9 +34,18 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
         add(&mut pool, transaction(1, nonce), 5).unwrap();
     }
     add(&mut pool, transaction(2, 0), 0).unwrap();
-    assert_eq!(add(&mut pool, transaction(1, 7), 5), Err(Refused::Used { nonce: 7, next: 5 }));
-    assert_eq!(add(&mut pool, transaction(1, 4), 5), Err(Refused::Used { nonce: 4, next: 5 }));
-    assert_eq!(add(&mut pool, transaction(1, 69), 5), Err(Refused::TooFarAhead { nonce: 69, next: 5 }));
+    assert_eq!(
+        add(&mut pool, transaction(1, 7), 5),
+        Err(Refused::Used { nonce: 7, next: 5 })
+    );
+    assert_eq!(
+        add(&mut pool, transaction(1, 4), 5),
+        Err(Refused::Used { nonce: 4, next: 5 })
+    );
+    assert_eq!(
+        add(&mut pool, transaction(1, 69), 5),
+        Err(Refused::TooFarAhead { nonce: 69, next: 5 })
+    );
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 5), (2, 0)]);
     assert!(!pool.has_ready(), "6 is missing");
     add(&mut pool, transaction(1, 6), 5).unwrap();
@@ -42,7 +57,10 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
     }
     pool.advance(&(AccountId([1; 32]), 0), 8);
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 8)]);
-    assert_eq!(pool.expire(Time(500)), [6, 7].map(|nonce| transaction(1, nonce).unsigned.id()));
+    assert_eq!(
+        pool.expire(Time(500)),
+        [6, 7].map(|nonce| transaction(1, nonce).unsigned.id())
+    );
     // Requeuing also works after the lane was removed.
     pool.advance(&(AccountId([1; 32]), 0), 9);
     pool.put_back(transaction(1, 10));
@@ -68,13 +86,25 @@ fn expiry_frees_capacity_and_rewinds_the_lane() {
     let mut pool = Pool::new(3);
     add(&mut pool, transaction(1, 0), 0).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0)]);
-    assert!(add(&mut pool, transaction(1, 0), 0).is_err(), "it is on its way");
+    assert!(
+        add(&mut pool, transaction(1, 0), 0).is_err(),
+        "it is on its way"
+    );
     (0..3).for_each(|sender| add(&mut pool, transaction(10 + sender, 5), 0).unwrap());
     pool.expire(Time(1000));
-    assert_eq!(add(&mut pool, transaction(1, 0), 0), Err(Refused::Used { nonce: 0, next: 1 }));
+    assert_eq!(
+        add(&mut pool, transaction(1, 0), 0),
+        Err(Refused::Used { nonce: 0, next: 1 })
+    );
     assert_eq!(add(&mut pool, transaction(1, 2), 0), Err(Refused::Full));
-    let over: Vec<TransactionId> = (10..13).map(|sender| transaction(sender, 5).unsigned.id()).collect();
-    assert_eq!(pool.expire(Time(1001)), over, "others may forget them as well");
+    let over: Vec<TransactionId> = (10..13)
+        .map(|sender| transaction(sender, 5).unsigned.id())
+        .collect();
+    assert_eq!(
+        pool.expire(Time(1001)),
+        over,
+        "others may forget them as well"
+    );
     assert_eq!((pool.count, pool.bytes, pool.lanes.len()), (0, 0, 0));
     add(&mut pool, transaction(1, 0), 0).unwrap();
 }
@@ -99,21 +129,35 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
     for (sender, nonce) in [(1, 0), (2, 5), (2, 6), (3, 9)] {
         add(&mut pool, transaction(sender, nonce), 0).unwrap();
     }
-    assert_eq!(add(&mut pool, transaction(4, 1), 0), Err(Refused::Full), "it would wait as well");
+    assert_eq!(
+        add(&mut pool, transaction(4, 1), 0),
+        Err(Refused::Full),
+        "it would wait as well"
+    );
     add(&mut pool, transaction(4, 0), 0).unwrap();
     let second = (AccountId([2; 32]), 0);
-    assert!(pool.has(&second, 5) && !pool.has(&second, 6), "the last of its lane went");
+    assert!(
+        pool.has(&second, 5) && !pool.has(&second, 6),
+        "the last of its lane went"
+    );
     let gone = pool.add(transaction(5, 0), 0, &Source::default());
     assert_eq!(gone, Ok(vec![transaction(2, 5).unsigned.id()]));
     add(&mut pool, transaction(5, 1), 0).unwrap();
-    assert_eq!(add(&mut pool, transaction(7, 0), 0), Err(Refused::Full), "all can be executed");
+    assert_eq!(
+        add(&mut pool, transaction(7, 0), 0),
+        Err(Refused::Full),
+        "all can be executed"
+    );
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (4, 0), (5, 0), (5, 1)]);
     assert_eq!((pool.len(), pool.gapped.len()), (0, 0));
     // A lane can also develop a gap after some of its transactions were taken.
     for (sender, nonce) in [(2, 0), (2, 2), (3, 1), (3, 2)] {
         add(&mut pool, transaction(sender, nonce), 0).unwrap();
     }
-    assert_eq!((taken(&mut pool, 1 << 20), pool.gapped.len()), (vec![(2, 0)], 2));
+    assert_eq!(
+        (taken(&mut pool, 1 << 20), pool.gapped.len()),
+        (vec![(2, 0)], 2)
+    );
 }
 
 #[test]
@@ -179,7 +223,15 @@ fn transactions_after_a_lost_relayed_one_can_be_evicted() {
 fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
     use wmall_chain_runtime::shielded::{Act, Move, Output};
     let (owner, asset, none) = (AccountId([1; 32]), wmall_ledger::AssetId(0), Vec::new);
-    let outputs = vec![Output { owner, commitment: [0; 32], for_owner: none(), for_auditor: none() }; 4];
+    let outputs = vec![
+        Output {
+            owner,
+            commitment: [0; 32],
+            for_owner: none(),
+            for_auditor: none()
+        };
+        4
+    ];
     let (spend, reference) = (Vec::new(), String::new());
     let action = Move {
         asset,
@@ -198,7 +250,10 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
         proven.unsigned.body = body.clone();
         add(&mut pool, proven, 0).unwrap();
     }
-    assert_eq!((taken(&mut pool, 1 << 20).len(), pool.has_ready()), (32, false));
+    assert_eq!(
+        (taken(&mut pool, 1 << 20).len(), pool.has_ready()),
+        (32, false)
+    );
     add(&mut pool, transaction(2, 0), 0).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(2, 0)]);
     pool.resume_proofs();

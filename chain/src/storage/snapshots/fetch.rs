@@ -42,7 +42,9 @@ pub(crate) struct NextFile {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
-    crate::spawn::blocking(work).await.map_err(|e| e.to_string())?
+    crate::spawn::blocking(work)
+        .await
+        .map_err(|e| e.to_string())?
 }
 
 impl Fetching {
@@ -59,8 +61,19 @@ impl Fetching {
             let is_missing = |(number, file): &(usize, FileId)| {
                 offered.check_file(*number, &snapshots.path(file)).is_err()
             };
-            let missing = offered.files().enumerate().filter(is_missing).map(|(number, _)| number).collect();
-            Ok(Self { _open, snapshots, snapshot: Arc::new(offered), missing, set_aside: BTreeSet::new() })
+            let missing = offered
+                .files()
+                .enumerate()
+                .filter(is_missing)
+                .map(|(number, _)| number)
+                .collect();
+            Ok(Self {
+                _open,
+                snapshots,
+                snapshot: Arc::new(offered),
+                missing,
+                set_aside: BTreeSet::new(),
+            })
         })
         .await
     }
@@ -70,8 +83,16 @@ impl Fetching {
         let number = *self.missing.last()?;
         let file = self.snapshot.files().nth(number)?;
         let is_part = number < self.snapshot.index.parts.len();
-        let max = if is_part { MAX_PART } else { 32 * (self.snapshot.index.sequence.0 + 1) };
-        Some(NextFile { file, path: self.snapshots.path(&file).with_extension("fetched"), max })
+        let max = if is_part {
+            MAX_PART
+        } else {
+            32 * (self.snapshot.index.sequence.0 + 1)
+        };
+        Some(NextFile {
+            file,
+            path: self.snapshots.path(&file).with_extension("fetched"),
+            max,
+        })
     }
 
     /// Returns the number of files that have arrived, and the number of all files.
@@ -83,7 +104,9 @@ impl Fetching {
     /// Verifies and keeps the file that the caller has written for [`Self::next`]. Deletes it if it is
     /// invalid.
     pub(crate) async fn written(&mut self) -> Result<(), String> {
-        let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else { return Ok(()) };
+        let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else {
+            return Ok(());
+        };
         let (snapshots, snapshot) = (self.snapshots.clone(), self.snapshot.clone());
         run_blocking(move || {
             let kept = keep(&snapshots, (&snapshot, number), &next);
@@ -98,9 +121,16 @@ impl Fetching {
 
     /// Adds the completed snapshot to the local snapshots.
     pub(crate) async fn finish(self) -> Result<Arc<LocalSnapshot>, String> {
-        let Self { snapshots, snapshot, _open, .. } = self;
+        let Self {
+            snapshots,
+            snapshot,
+            _open,
+            ..
+        } = self;
         run_blocking(move || {
-            snapshots.add((*snapshot).clone()).map_err(|e| e.to_string())?;
+            snapshots
+                .add((*snapshot).clone())
+                .map_err(|e| e.to_string())?;
             FaultPoint::SnapshotKept.reach();
             snapshots
                 .at(snapshot.index.sequence)
@@ -119,9 +149,10 @@ fn keep(
     snapshots.check_can_write()?;
     snapshot.check_file(number, &next.path)?;
     if snapshots.keep(&next.path)? != next.file {
-        return Err(
-            BadSnapshot::Index("the file id in the index does not match the file's content".into()).into()
-        );
+        return Err(BadSnapshot::Index(
+            "the file id in the index does not match the file's content".into(),
+        )
+        .into());
     }
     Ok(())
 }

@@ -17,7 +17,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use bincode::{Decode, Encode};
-use wmall_archive::{BadSnapshot, Leaf, MAX_PART_BYTES, SnapshotIndex, SnapshotPart, check_history};
+use wmall_archive::{
+    BadSnapshot, Leaf, MAX_PART_BYTES, SnapshotIndex, SnapshotPart, check_history,
+};
 use wmall_ledger::{CertifiedCheckpoint, LightClient, StateError, decode, encode};
 use wmall_proto::FileId;
 use wmall_rbft::{Digest, Sequence, Zip215};
@@ -58,7 +60,11 @@ pub(crate) struct LocalSnapshot {
 impl LocalSnapshot {
     /// Returns the ids of the snapshot's files: the parts in order, then the history.
     pub(crate) fn files(&self) -> impl Iterator<Item = FileId> + '_ {
-        self.index.parts.iter().map(|part| part.file).chain([self.index.history])
+        self.index
+            .parts
+            .iter()
+            .map(|part| part.file)
+            .chain([self.index.history])
     }
 
     fn name(&self) -> String {
@@ -71,12 +77,18 @@ impl LocalSnapshot {
         let wrong = |why: &dyn std::fmt::Display| format!("snapshot verification failed: {why}");
         for end in &self.ends {
             if !end.is_last_of_its_epoch() {
-                return Err(wrong(&"a checkpoint listed as the end of an epoch does not end it"));
+                return Err(wrong(
+                    &"a checkpoint listed as the end of an epoch does not end it",
+                ));
             }
             client.follow(end, &Zip215).map_err(|e| wrong(&e))?;
         }
-        client.check(&self.checkpoint, &Zip215).map_err(|e| wrong(&e))?;
-        self.index.check(&self.checkpoint.checkpoint).map_err(|e| wrong(&e))
+        client
+            .check(&self.checkpoint, &Zip215)
+            .map_err(|e| wrong(&e))?;
+        self.index
+            .check(&self.checkpoint.checkpoint)
+            .map_err(|e| wrong(&e))
     }
 
     /// Verifies the file at `path` against the checkpoint. `number` is its position in [`Self::files`].
@@ -84,7 +96,10 @@ impl LocalSnapshot {
         if number < self.index.parts.len() {
             return self.read_part(number, path).map(drop);
         }
-        Ok(check_history(read_history(path)?, &self.checkpoint.checkpoint)?)
+        Ok(check_history(
+            read_history(path)?,
+            &self.checkpoint.checkpoint,
+        )?)
     }
 
     fn read_part(&self, number: usize, path: &Path) -> Result<Vec<Leaf>, SnapshotError> {
@@ -203,7 +218,10 @@ impl Snapshots {
 
     /// Returns the snapshot of the checkpoint at `sequence`.
     pub(crate) fn at(&self, sequence: Sequence) -> Option<Arc<LocalSnapshot>> {
-        self.lock().iter().find(|snapshot| snapshot.index.sequence == sequence).cloned()
+        self.lock()
+            .iter()
+            .find(|snapshot| snapshot.index.sequence == sequence)
+            .cloned()
     }
 
     /// Returns the first block after the oldest snapshot. Later blocks must be kept, so that the current state
@@ -211,16 +229,23 @@ impl Snapshots {
     ///
     /// Returns `None` unless there are [`KEPT`] snapshots whose parts exist and are small enough to fetch.
     pub(crate) fn needed_from(&self) -> Option<Sequence> {
-        let fits =
-            |part: &SnapshotPart| fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_PART);
-        let are_usable = self.all().iter().all(|snapshot| snapshot.index.parts.iter().all(fits));
+        let fits = |part: &SnapshotPart| {
+            fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_PART)
+        };
+        let are_usable = self
+            .all()
+            .iter()
+            .all(|snapshot| snapshot.index.parts.iter().all(fits));
         self.oldest().filter(|_| are_usable).map(Sequence::next)
     }
 
     /// Returns the height of the oldest snapshot, or `None` while there are fewer than [`KEPT`].
     pub(crate) fn oldest(&self) -> Option<Sequence> {
         let known = self.lock();
-        known.first().filter(|_| known.len() >= KEPT).map(|oldest| oldest.index.sequence)
+        known
+            .first()
+            .filter(|_| known.len() >= KEPT)
+            .map(|oldest| oldest.index.sequence)
     }
 
     /// Returns the lowest snapshot height that is worth restoring for a validator at `head`: more than half a
@@ -263,10 +288,13 @@ impl Snapshots {
                     %error, height = %at,
                     "cannot take a state snapshot"
                 );
-                this.not_before.store(at.0 + this.every / 4, Ordering::Relaxed);
+                this.not_before
+                    .store(at.0 + this.every / 4, Ordering::Relaxed);
             }
         };
-        let thread = std::thread::Builder::new().name("snapshot".into()).spawn(work)?;
+        let thread = std::thread::Builder::new()
+            .name("snapshot".into())
+            .spawn(work)?;
         *self.taking.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
         Ok(())
     }
@@ -274,7 +302,11 @@ impl Snapshots {
     /// Aborts the snapshot in progress, if any, and waits for its thread. Call this before replacing or
     /// closing the state that the thread reads.
     pub(crate) fn interrupt(&self) {
-        let taking = self.taking.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let taking = self
+            .taking
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
         self.is_interrupted.store(true, Ordering::Relaxed);
         // A panic in the thread has already been reported.
         taking.into_iter().for_each(|taking| drop(taking.join()));
@@ -286,7 +318,11 @@ impl Snapshots {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(ErrorKind::Interrupted.into());
         }
-        if free_bytes(&self.directory)? < RESERVED { Err(ErrorKind::StorageFull.into()) } else { Ok(()) }
+        if free_bytes(&self.directory)? < RESERVED {
+            Err(ErrorKind::StorageFull.into())
+        } else {
+            Ok(())
+        }
     }
 
     /// Registers an unfinished snapshot. Cleanup spares its files while the guard is held.
@@ -302,7 +338,9 @@ impl Snapshots {
 
     /// Whether a file belongs to a retained snapshot, and so may be served to peers.
     pub(crate) fn has(&self, file: &FileId) -> bool {
-        self.lock().iter().any(|snapshot| snapshot.files().any(|known| known == *file))
+        self.lock()
+            .iter()
+            .any(|snapshot| snapshot.files().any(|known| known == *file))
     }
 
     /// Syncs the file at `path` and renames it to its file id.
@@ -345,7 +383,8 @@ impl Snapshots {
 
     /// Discards an unusable snapshot by deleting its index.
     pub(crate) fn forget(&self, sequence: Sequence) -> Result<(), SnapshotError> {
-        self.lock().retain(|snapshot| snapshot.index.sequence != sequence);
+        self.lock()
+            .retain(|snapshot| snapshot.index.sequence != sequence);
         match fs::remove_file(self.directory.join(format!("{:020}.{INDEX}", sequence.0))) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
             _ => Ok(()),
@@ -365,7 +404,11 @@ impl Snapshots {
         }
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
-            if !entry.file_name().to_str().is_some_and(|name| kept.contains(name)) {
+            if !entry
+                .file_name()
+                .to_str()
+                .is_some_and(|name| kept.contains(name))
+            {
                 fs::remove_file(entry.path())?;
             }
         }
@@ -374,7 +417,11 @@ impl Snapshots {
 
     /// Reads and verifies a part. Deletes it if it is invalid, so that it can be fetched again.
     fn part(&self, snapshot: &LocalSnapshot, number: usize) -> Result<Vec<Leaf>, SnapshotError> {
-        let part = snapshot.index.parts.get(number).ok_or(BadSnapshot::Part(number))?;
+        let part = snapshot
+            .index
+            .parts
+            .get(number)
+            .ok_or(BadSnapshot::Part(number))?;
         let path = self.path(&part.file);
         let leaves = snapshot.read_part(number, &path);
         if matches!(leaves, Err(SnapshotError::Bad(_))) {
@@ -384,7 +431,11 @@ impl Snapshots {
     }
 
     /// Verifies each part of a snapshot and adds its leaves to `state`.
-    pub(crate) fn build(&self, snapshot: &LocalSnapshot, state: &NewState) -> Result<(), SnapshotError> {
+    pub(crate) fn build(
+        &self,
+        snapshot: &LocalSnapshot,
+        state: &NewState,
+    ) -> Result<(), SnapshotError> {
         for number in 0..snapshot.index.parts.len() {
             state.add(self.part(snapshot, number)?)?;
         }
@@ -426,13 +477,21 @@ impl Snapshots {
     /// Streams the history leaves of the newest snapshot whose history file verifies.
     pub(crate) fn newest_history(&self) -> Option<impl Iterator<Item = Digest> + use<>> {
         self.all().into_iter().rev().find_map(|snapshot| {
-            check_history(self.history(&snapshot).ok()?, &snapshot.checkpoint.checkpoint).ok()?;
+            check_history(
+                self.history(&snapshot).ok()?,
+                &snapshot.checkpoint.checkpoint,
+            )
+            .ok()?;
             self.history(&snapshot).ok()
         })
     }
 
     /// Makes the block log continue after a snapshot, with the history needed to prove all earlier blocks.
-    pub(crate) fn begin_log(&self, snapshot: &LocalSnapshot, blocks: &BlockLog) -> Result<(), SnapshotError> {
+    pub(crate) fn begin_log(
+        &self,
+        snapshot: &LocalSnapshot,
+        blocks: &BlockLog,
+    ) -> Result<(), SnapshotError> {
         check_history(self.history(snapshot)?, &snapshot.checkpoint.checkpoint)?;
         Ok(blocks.restart_after(snapshot.index.sequence, self.history(snapshot)?)?)
     }

@@ -47,29 +47,43 @@ pub enum SuccessionError {
 }
 
 fn failed(path: &Path, why: &dyn std::fmt::Display) -> SuccessionError {
-    SuccessionError::Folder { path: path.display().to_string(), why: why.to_string() }
+    SuccessionError::Folder {
+        path: path.display().to_string(),
+        why: why.to_string(),
+    }
 }
 
 /// Whether all parts of a snapshot are present and match its index.
 fn is_whole(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
-    snapshot.index.parts.iter().enumerate().all(|(number, part)| {
-        let bytes = fs::read(found.path(&part.file));
-        bytes.is_ok_and(|bytes| snapshot.index.read_part(number, &bytes).is_ok())
-    })
+    snapshot
+        .index
+        .parts
+        .iter()
+        .enumerate()
+        .all(|(number, part)| {
+            let bytes = fs::read(found.path(&part.file));
+            bytes.is_ok_and(|bytes| snapshot.index.read_part(number, &bytes).is_ok())
+        })
 }
 
 /// Copies the newest complete snapshot that verifies against the `old` genesis into the successor's `genesis`
 /// directory.
 ///
 /// `snapshots` is the `snapshots` subdirectory in the data directory of one of the old validators.
-pub fn succeed(old: &Genesis, snapshots: &Path, genesis: &Path) -> Result<Predecessor, SuccessionError> {
+pub fn succeed(
+    old: &Genesis,
+    snapshots: &Path,
+    genesis: &Path,
+) -> Result<Predecessor, SuccessionError> {
     let first = LightClient::new(old).map_err(|e| failed(genesis, &e))?;
     let found = Snapshots::read(snapshots, u64::MAX).map_err(|e| failed(snapshots, &e))?;
-    let is_good =
-        |snapshot: &&Arc<LocalSnapshot>| snapshot.check(first.clone()).is_ok() && is_whole(&found, snapshot);
+    let is_good = |snapshot: &&Arc<LocalSnapshot>| {
+        snapshot.check(first.clone()).is_ok() && is_whole(&found, snapshot)
+    };
     let all = found.all();
     let newest = all.iter().rev().find(is_good);
-    let newest = newest.ok_or_else(|| SuccessionError::NoSnapshot(snapshots.display().to_string()))?;
+    let newest =
+        newest.ok_or_else(|| SuccessionError::NoSnapshot(snapshots.display().to_string()))?;
     let directory = genesis.join(PREDECESSOR);
     let copy = || {
         fs::create_dir_all(&directory)?;
@@ -81,7 +95,10 @@ pub fn succeed(old: &Genesis, snapshots: &Path, genesis: &Path) -> Result<Predec
     };
     copy().map_err(|e| failed(&directory, &e))?;
     let checkpoint = newest.checkpoint.checkpoint.digest().0;
-    Ok(Predecessor { chain: old.id().0.0, checkpoint })
+    Ok(Predecessor {
+        chain: old.id().0.0,
+        checkpoint,
+    })
 }
 
 /// Checks that the predecessor's snapshot in the genesis `directory` is complete. Given the `old` genesis,
@@ -95,16 +112,28 @@ pub fn check_succession(
 ) -> Result<Option<Sequence>, SuccessionError> {
     let inherited = Inherited::find(genesis, directory)?;
     if let Some(old) = old {
-        let named = genesis.predecessor.ok_or(SuccessionError::NoPredecessor)?.chain;
+        let named = genesis
+            .predecessor
+            .ok_or(SuccessionError::NoPredecessor)?
+            .chain;
         if old.id().0.0 != named {
             return Err(SuccessionError::OtherChain(Digest(named)));
         }
     }
-    let Some(Inherited { snapshots, snapshot }) = inherited else { return Ok(None) };
+    let Some(Inherited {
+        snapshots,
+        snapshot,
+    }) = inherited
+    else {
+        return Ok(None);
+    };
     let path = directory.join(PREDECESSOR);
     if !is_whole(&snapshots, &snapshot) {
         let checkpoint = snapshot.checkpoint.checkpoint.digest();
-        return Err(SuccessionError::NoState { path: path.display().to_string(), checkpoint });
+        return Err(SuccessionError::NoState {
+            path: path.display().to_string(),
+            checkpoint,
+        });
     }
     if let Some(old) = old {
         let client = LightClient::new(old).map_err(|e| failed(directory, &e))?;
@@ -122,24 +151,40 @@ pub(crate) struct Inherited {
 impl Inherited {
     /// Finds the predecessor's snapshot in the genesis directory. Returns `None` if the chain has no
     /// predecessor.
-    pub(crate) fn find(genesis: &Genesis, directory: &Path) -> Result<Option<Self>, SuccessionError> {
-        let Some(predecessor) = genesis.predecessor else { return Ok(None) };
+    pub(crate) fn find(
+        genesis: &Genesis,
+        directory: &Path,
+    ) -> Result<Option<Self>, SuccessionError> {
+        let Some(predecessor) = genesis.predecessor else {
+            return Ok(None);
+        };
         let directory = directory.join(PREDECESSOR);
-        let snapshots = Snapshots::read(&directory, u64::MAX).map_err(|e| failed(&directory, &e))?;
+        let snapshots =
+            Snapshots::read(&directory, u64::MAX).map_err(|e| failed(&directory, &e))?;
         let is_it = |snapshot: &Arc<LocalSnapshot>| {
             let checkpoint = &snapshot.checkpoint.checkpoint;
-            checkpoint.digest().0 == predecessor.checkpoint && snapshot.index.check(checkpoint).is_ok()
+            checkpoint.digest().0 == predecessor.checkpoint
+                && snapshot.index.check(checkpoint).is_ok()
         };
         let missing = || SuccessionError::NoState {
             path: directory.display().to_string(),
             checkpoint: Digest(predecessor.checkpoint),
         };
-        let snapshot = snapshots.all().into_iter().find(is_it).ok_or_else(missing)?;
-        Ok(Some(Self { snapshots, snapshot }))
+        let snapshot = snapshots
+            .all()
+            .into_iter()
+            .find(is_it)
+            .ok_or_else(missing)?;
+        Ok(Some(Self {
+            snapshots,
+            snapshot,
+        }))
     }
 
     /// Verifies each part of the snapshot and adds its leaves to `state`.
     pub(crate) fn build(&self, state: &NewState) -> Result<(), StateError> {
-        self.snapshots.build(&self.snapshot, state).map_err(|e| StateError(e.to_string()))
+        self.snapshots
+            .build(&self.snapshot, state)
+            .map_err(|e| StateError(e.to_string()))
     }
 }

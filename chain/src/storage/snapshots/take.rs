@@ -16,12 +16,20 @@ use crate::storage::state::FrozenState;
 /// leaves, so a corrupt state cannot produce a snapshot.
 pub(crate) fn take(
     snapshots: &Arc<Snapshots>,
-    FrozenState { checkpoint, ends, leaves }: FrozenState,
+    FrozenState {
+        checkpoint,
+        ends,
+        leaves,
+    }: FrozenState,
     blocks: &BlockLog,
 ) -> Result<(), SnapshotError> {
     let _open = snapshots.begin();
     let count = checkpoint.checkpoint.leaves;
-    let cut = take_parts(snapshots, PartCutter::new(count, snapshots.part_bytes), leaves)?;
+    let cut = take_parts(
+        snapshots,
+        PartCutter::new(count, snapshots.part_bytes),
+        leaves,
+    )?;
     let (mut ranges, parts): (Vec<_>, Vec<_>) = cut.into_iter().unzip();
     if parts.len() == 1 << part_bits(count) {
         // No part was split, so the index keeps version 1, which older releases can read.
@@ -33,9 +41,18 @@ pub(crate) fn take(
     let mut out = BufWriter::new(File::create(&path)?);
     blocks.each_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
     out.flush()?;
-    let index = SnapshotIndex { sequence, history: snapshots.keep(&path)?, parts, ranges };
+    let index = SnapshotIndex {
+        sequence,
+        history: snapshots.keep(&path)?,
+        parts,
+        ranges,
+    };
     index.check(&checkpoint.checkpoint)?;
-    snapshots.add(LocalSnapshot { index, checkpoint, ends })
+    snapshots.add(LocalSnapshot {
+        index,
+        checkpoint,
+        ends,
+    })
 }
 
 /// Writes the parts. Each is hashed and written while the leaves of the next are read, so two parts are in
@@ -53,7 +70,11 @@ fn take_parts(
                 snapshots.keep_part(&bytes)
             })?;
             let root = range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
-            let part = SnapshotPart { file: ended(file)?, root, leaves: leaves.len() as u64 };
+            let part = SnapshotPart {
+                file: ended(file)?,
+                root,
+                leaves: leaves.len() as u64,
+            };
             Ok::<_, SnapshotError>((range, part))
         })
     };
@@ -66,7 +87,10 @@ fn take_parts(
             Ok::<_, SnapshotError>(())
         };
         for page in leaves {
-            page?.into_iter().flat_map(|leaf| cutter.push(leaf)).try_for_each(&mut finish)?;
+            page?
+                .into_iter()
+                .flat_map(|leaf| cutter.push(leaf))
+                .try_for_each(&mut finish)?;
         }
         cutter.finish().into_iter().try_for_each(&mut finish)?;
         parts.extend(keeping.map(ended).transpose()?);

@@ -7,8 +7,8 @@ use wmall_chain_runtime::exchange::{RATES, Rate};
 use wmall_chain_runtime::explain;
 use wmall_chain_runtime::members::{MEMBERS, Member};
 use wmall_chain_runtime::points::{
-    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PENDING_UNITS, PROGRAMS,
-    Program, Recorded,
+    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PENDING_UNITS,
+    PROGRAMS, Program, Recorded,
 };
 use wmall_chain_runtime::reserve::Backing;
 use wmall_client_light::ChainError;
@@ -93,7 +93,10 @@ impl ChainClient {
     /// As [`Self::table_entry`].
     pub async fn card(&self, asset: AssetId, customer: &Customer) -> Result<Card, ChainError> {
         let query = json!({ "card": { "asset": asset, "customer": customer } });
-        Ok(self.entry_or_query(&CARDS, &customer.position(asset), "points", query).await?.unwrap_or_default())
+        Ok(self
+            .entry_or_query(&CARDS, &customer.position(asset), "points", query)
+            .await?
+            .unwrap_or_default())
     }
 
     /// Returns a merchant's rate if it has posted one, proven.
@@ -117,8 +120,10 @@ impl ChainClient {
         to: Option<AccountId>,
         units: u64,
     ) -> Result<u64, ChainError> {
-        let query = json!({ "quote": { "from": from, "to": to, "units": units, "at_ms": now_ms() } });
-        self.quoted("exchange", query, "a merchant has not posted a rate").await
+        let query =
+            json!({ "quote": { "from": from, "to": to, "units": units, "at_ms": now_ms() } });
+        self.quoted("exchange", query, "a merchant has not posted a rate")
+            .await
     }
 
     /// Returns the POINT that depositing `units` of points in the basket would mint now, or with `redeem` what taking
@@ -133,12 +138,21 @@ impl ChainClient {
         units: u64,
         redeem: bool,
     ) -> Result<u64, ChainError> {
-        let query =
-            json!({ "quote": { "merchant": merchant, "units": units, "redeem": redeem, "at_ms": now_ms() } });
-        self.quoted("reserve", query, "these points are not listed in the basket or have no rate").await
+        let query = json!({ "quote": { "merchant": merchant, "units": units, "redeem": redeem, "at_ms": now_ms() } });
+        self.quoted(
+            "reserve",
+            query,
+            "these points are not listed in the basket or have no rate",
+        )
+        .await
     }
 
-    async fn quoted(&self, module: &str, query: serde_json::Value, cause: &str) -> Result<u64, ChainError> {
+    async fn quoted(
+        &self,
+        module: &str,
+        query: serde_json::Value,
+        cause: &str,
+    ) -> Result<u64, ChainError> {
         let units: Option<String> = self.query_as(module, query).await?;
         required(units.and_then(|units| units.parse().ok()), || {
             format!("there is no quote: {cause}, or the quantity is too large")
@@ -151,8 +165,12 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the council has not created POINT.
     pub async fn backing(&self) -> Result<Backing, ChainError> {
-        let backing = self.query_as("reserve", json!({ "backing": { "at_ms": now_ms() } })).await?;
-        required(backing, || "the council has not created POINT yet (`wmall reserve open`)".into())
+        let backing = self
+            .query_as("reserve", json!({ "backing": { "at_ms": now_ms() } }))
+            .await?;
+        required(backing, || {
+            "the council has not created POINT yet (`wmall reserve open`)".into()
+        })
     }
 
     /// Records up to 256 awards, reversals and redemptions in one transaction: all of them, or none. `key` belongs
@@ -167,23 +185,37 @@ impl ChainClient {
         merchant: AccountId,
         entries: &[Entry],
     ) -> Result<Recording, RecordError> {
-        let body = Act::Record { merchant, entries: entries.to_vec() }.body();
+        let body = Act::Record {
+            merchant,
+            entries: entries.to_vec(),
+        }
+        .body();
         let code = match self.planner(key).run(body).await {
             Ok(receipt) => {
                 let repeated = Event::of(&receipt)
                     .filter(|event| matches!(event, Event::Repeated { .. }))
                     .count() as u64;
-                return Ok(Recording { recorded: entries.len() as u64 - repeated, repeated });
+                return Ok(Recording {
+                    recorded: entries.len() as u64 - repeated,
+                    repeated,
+                });
             }
             Err(error) => error.into_rejection().map_err(SendError::into_cause)?.code,
         };
-        for (index, entry) in entries.iter().enumerate().filter(|_| code == ENTRY_CONFLICT) {
+        for (index, entry) in entries
+            .iter()
+            .enumerate()
+            .filter(|_| code == ENTRY_CONFLICT)
+        {
             let first = self.till_entry(&merchant, &entry.reference).await?;
             if first.is_some_and(|first| first.content != entry.content()) {
                 return Err(RecordError::Conflict(index));
             }
         }
-        Err(RecordError::Rejected { code, reason: explain(code) })
+        Err(RecordError::Rejected {
+            code,
+            reason: explain(code),
+        })
     }
 
     /// Returns the entry that a merchant has recorded under a reference. Only an auditor's token gets a proof.
@@ -197,7 +229,8 @@ impl ChainClient {
         reference: &str,
     ) -> Result<Option<Recorded>, ChainError> {
         let query = json!({ "entry": { "merchant": merchant, "reference": reference } });
-        self.entry_or_query(&ENTRIES, &(*merchant, reference.into()), "points", query).await
+        self.entry_or_query(&ENTRIES, &(*merchant, reference.into()), "points", query)
+            .await
     }
 
     /// Returns the units of a customer's awards that are still pending.
@@ -205,7 +238,11 @@ impl ChainClient {
     /// # Errors
     ///
     /// Fails if no validator responds, or the token may not see this.
-    pub async fn pending_points(&self, asset: AssetId, customer: &Customer) -> Result<u64, ChainError> {
+    pub async fn pending_points(
+        &self,
+        asset: AssetId,
+        customer: &Customer,
+    ) -> Result<u64, ChainError> {
         match customer {
             _ if self.protocol().await? < 4 => Ok(0),
             Customer::Account(account) => {
@@ -216,9 +253,10 @@ impl ChainClient {
                 )
                 .await
             }
-            Customer::Member(_) => {
-                Ok(self.table_entry(&PENDING_UNITS, &customer.position(asset)).await?.unwrap_or(0))
-            }
+            Customer::Member(_) => Ok(self
+                .table_entry(&PENDING_UNITS, &customer.position(asset))
+                .await?
+                .unwrap_or(0)),
         }
     }
 }

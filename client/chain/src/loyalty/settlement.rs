@@ -6,7 +6,9 @@ use wmall_chain_runtime::settlement::{
     DEPOSITS, Deposit, LIABILITIES, Liability, STATEMENTS, Statement, statement_position,
 };
 use wmall_client_light::{ChainError, Connection};
-use wmall_ledger::{CertifiedCheckpoint, Genesis, Key, KeyProof, LightClient, Position, Table, decode};
+use wmall_ledger::{
+    CertifiedCheckpoint, Genesis, Key, KeyProof, LightClient, Position, Table, decode,
+};
 use wmall_rbft::Zip215;
 
 use crate::ChainClient;
@@ -38,9 +40,15 @@ impl StatementProof {
     /// # Errors
     ///
     /// As [`Self::verify`]. A statement from before protocol 4 has no liability.
-    pub fn verify_liability(&self, genesis: &Genesis, proof: &Self) -> Result<Liability, ChainError> {
+    pub fn verify_liability(
+        &self,
+        genesis: &Genesis,
+        proof: &Self,
+    ) -> Result<Liability, ChainError> {
         if (self.member, self.period) != (proof.member, proof.period) {
-            return Err(ChainError::NotProven("the liability is of another statement".into()));
+            return Err(ChainError::NotProven(
+                "the liability is of another statement".into(),
+            ));
         }
         Ok(proof.verify_entry(genesis, &LIABILITIES)?.0)
     }
@@ -51,7 +59,9 @@ impl StatementProof {
         table: &Table<Position, V>,
     ) -> Result<(V, u64), ChainError> {
         let mut light = LightClient::new(genesis)?;
-        self.ends.iter().try_for_each(|end| light.follow(end, &Zip215))?;
+        self.ends
+            .iter()
+            .try_for_each(|end| light.follow(end, &Zip215))?;
         light.check(&self.checkpoint, &Zip215)?;
         let key = table.key(&statement_position(self.member, self.period));
         let checkpoint = &self.checkpoint.checkpoint;
@@ -59,8 +69,9 @@ impl StatementProof {
             .proof
             .verify(&checkpoint.state, &key)
             .map_err(|why| ChainError::NotProven(why.to_string()))?;
-        let value = value
-            .ok_or_else(|| ChainError::NotFound(format!("statement {} is not closed yet", self.period)))?;
+        let value = value.ok_or_else(|| {
+            ChainError::NotFound(format!("statement {} is not closed yet", self.period))
+        })?;
         Ok((decode(value)?, checkpoint.sequence.0))
     }
 }
@@ -72,7 +83,8 @@ impl ChainClient {
     ///
     /// As [`Self::table_entry`].
     pub async fn deposit(&self, merchant: &Member) -> Result<Option<Deposit>, ChainError> {
-        self.table_entry(&DEPOSITS, &Position(merchant.id.into())).await
+        self.table_entry(&DEPOSITS, &Position(merchant.id.into()))
+            .await
     }
 
     /// Returns the proof of a merchant's statement at a recent checkpoint. [`StatementProof::verify`] gives the
@@ -86,7 +98,12 @@ impl ChainClient {
         merchant: &Member,
         period: u32,
     ) -> Result<StatementProof, ChainError> {
-        self.period_proof(merchant, period, &STATEMENTS.key(&statement_position(merchant.id, period))).await
+        self.period_proof(
+            merchant,
+            period,
+            &STATEMENTS.key(&statement_position(merchant.id, period)),
+        )
+        .await
     }
 
     /// Returns the proof of a closed statement's points, if it closed under protocol 4 or later.
@@ -103,7 +120,9 @@ impl ChainClient {
         if self.protocol().await? < 4 || self.table_entry(&LIABILITIES, &at).await?.is_none() {
             return Ok(None);
         }
-        self.period_proof(merchant, period, &LIABILITIES.key(&at)).await.map(Some)
+        self.period_proof(merchant, period, &LIABILITIES.key(&at))
+            .await
+            .map(Some)
     }
 
     /// Returns a merchant's points in the open statement, without a proof. Before protocol 4 there are none.
@@ -124,7 +143,11 @@ impl ChainClient {
         self.open_liability("cover", merchant).await
     }
 
-    async fn open_liability(&self, query: &str, merchant: &Member) -> Result<Option<Liability>, ChainError> {
+    async fn open_liability(
+        &self,
+        query: &str,
+        merchant: &Member,
+    ) -> Result<Option<Liability>, ChainError> {
         if self.protocol().await? < 4 {
             return Ok(None);
         }
@@ -144,8 +167,17 @@ impl ChainClient {
     ) -> Result<StatementProof, ChainError> {
         let request = |client: Connection| async move {
             let ((checkpoint, proof), _) = self.proven_entry(&client, key).await?;
-            let (_, ends) = self.network.light_at(&client, checkpoint.checkpoint.epoch.0).await?;
-            Ok(StatementProof { member: merchant.id, period, ends, checkpoint, proof })
+            let (_, ends) = self
+                .network
+                .light_at(&client, checkpoint.checkpoint.epoch.0)
+                .await?;
+            Ok(StatementProof {
+                member: merchant.id,
+                period,
+                ends,
+                checkpoint,
+                proof,
+            })
         };
         self.network.inquire(self.nearest().await?, request).await
     }

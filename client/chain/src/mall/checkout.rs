@@ -1,6 +1,8 @@
 //! Turns a buyer's choices into a purchase.
 
-use wmall_chain_runtime::mall::{Act, Charges, Choices, Conversion, Fulfilment, Purchase, Shop, Units};
+use wmall_chain_runtime::mall::{
+    Act, Charges, Choices, Conversion, Fulfilment, Purchase, Shop, Units,
+};
 use wmall_client_light::ChainError;
 use wmall_client_store::ClientError;
 use wmall_ledger::AccountId;
@@ -58,13 +60,18 @@ impl PricedOrder {
         if self.choices == Choices::default() {
             Act::Place(purchase)
         } else {
-            Act::Checkout { purchase, choices: self.choices.clone() }
+            Act::Checkout {
+                purchase,
+                choices: self.choices.clone(),
+            }
         }
     }
 
     /// Whether the order is neither picked up, nor only for services.
     pub fn is_shipped(&self) -> bool {
-        self.charges.as_ref().is_none_or(|charges| charges.fulfilment == Fulfilment::Shipping)
+        self.charges
+            .as_ref()
+            .is_none_or(|charges| charges.fulfilment == Fulfilment::Shipping)
     }
 
     /// Encrypts an address to the shop, unless the order is a repeat or is not shipped.
@@ -95,10 +102,18 @@ impl ChainClient {
         shop: Shop,
         checkout: Checkout,
     ) -> Result<PricedOrder, ChainError> {
-        let Checkout { lines, max_total, pay_with, referrer, reference, choices } = checkout;
+        let Checkout {
+            lines,
+            max_total,
+            pay_with,
+            referrer,
+            reference,
+            choices,
+        } = checkout;
         let mut charges = None;
         let merchant = shop.merchant;
-        let is_repeat = !reference.is_empty() && self.reference(&buyer, &reference).await?.is_some();
+        let is_repeat =
+            !reference.is_empty() && self.reference(&buyer, &reference).await?.is_some();
         let mut purchase = Purchase {
             merchant,
             lines,
@@ -111,7 +126,9 @@ impl ChainClient {
         };
         // The goods of a repeat may be off sale by now. The ledger compares only the lines.
         if !is_repeat {
-            let (priced, quoted) = self.draft_with(merchant, purchase.lines.clone(), choices.clone()).await?;
+            let (priced, quoted) = self
+                .draft_with(merchant, purchase.lines.clone(), choices.clone())
+                .await?;
             charges = quoted;
             purchase.max_total = max_total.unwrap_or(priced.max_total);
             purchase.min_return_days = priced.min_return_days;
@@ -124,10 +141,21 @@ impl ChainClient {
                 };
                 let limit = self.quote(Some(merchant), None, units).await?;
                 unpaid = unpaid.saturating_sub(limit);
-                purchase.convert.push(Conversion { merchant, units, limit });
+                purchase.convert.push(Conversion {
+                    merchant,
+                    units,
+                    limit,
+                });
             }
         }
-        Ok(PricedOrder { purchase, shop, is_repeat, charges, choices, buyer })
+        Ok(PricedOrder {
+            purchase,
+            shop,
+            is_repeat,
+            charges,
+            choices,
+            buyer,
+        })
     }
 
     /// Returns how many of a merchant's points yield `total`, or all that the buyer has.
@@ -139,13 +167,17 @@ impl ChainClient {
     ) -> Result<u64, ChainError> {
         let asset = self.points(merchant).await?.asset;
         let (holdings, _) = self.holdings(buyer).await?;
-        let balance = holdings.iter().find(|held| held.asset == asset).map_or(0, |held| held.balance);
+        let balance = holdings
+            .iter()
+            .find(|held| held.asset == asset)
+            .map_or(0, |held| held.balance);
         match self.quote(Some(*merchant), None, balance).await? {
-            0 => Err(ChainError::NotFound("the buyer has too few of these points to convert".into())),
-            worth => {
-                Ok((u128::from(total) * u128::from(balance)).div_ceil(worth.into()).min(balance.into())
-                    as u64)
-            }
+            0 => Err(ChainError::NotFound(
+                "the buyer has too few of these points to convert".into(),
+            )),
+            worth => Ok((u128::from(total) * u128::from(balance))
+                .div_ceil(worth.into())
+                .min(balance.into()) as u64),
         }
     }
 }

@@ -20,8 +20,16 @@ impl SealedAddress {
     ///
     /// `OutOfBounds` unless the text has 1 to 1,024 bytes. `BadRequest` if the shop takes no addresses.
     pub fn new(shop: &Shop, buyer: AccountId, text: &str) -> Result<Self, ClientError> {
-        let file = AddressFile::seal(&shop.terms.address_bucket, shop.terms.address_key, buyer, text)?;
-        let delivery = Delivery { bucket: file.bucket().into(), digest: FileHash(file.digest()) };
+        let file = AddressFile::seal(
+            &shop.terms.address_bucket,
+            shop.terms.address_key,
+            buyer,
+            text,
+        )?;
+        let delivery = Delivery {
+            bucket: file.bucket().into(),
+            digest: FileHash(file.digest()),
+        };
         Ok(Self { file, delivery })
     }
 

@@ -5,8 +5,8 @@ use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::mall::{
-    Act, Charges, Choices, Event, LINES, MAX_LINES, ORDERS, Offer, OfferedVariant, OrderState, Purchase,
-    Query, SHOPS, Shop, Step, Units, WholeOrder,
+    Act, Charges, Choices, Event, LINES, MAX_LINES, ORDERS, Offer, OfferedVariant, OrderState,
+    Purchase, Query, SHOPS, Shop, Step, Units, WholeOrder,
 };
 use wmall_client_light::ChainError;
 use wmall_ledger::{AccountId, Position, Receipt};
@@ -37,12 +37,17 @@ pub enum MallError {
 
 impl From<ChainError> for MallError {
     fn from(error: ChainError) -> Self {
-        SendError { error, in_doubt: None }.into()
+        SendError {
+            error,
+            in_doubt: None,
+        }
+        .into()
     }
 }
 
 fn order_in(receipt: &Receipt) -> Result<(u64, OrderState), MallError> {
-    Ok(Event::order_in(receipt).ok_or_else(|| ChainError::NotFound("the receipt names no order".into()))?)
+    Ok(Event::order_in(receipt)
+        .ok_or_else(|| ChainError::NotFound("the receipt names no order".into()))?)
 }
 
 impl ChainClient {
@@ -67,7 +72,9 @@ impl ChainClient {
                 merchant.address()
             ))
         };
-        self.table_entry(&SHOPS, merchant).await?.ok_or_else(missing)
+        self.table_entry(&SHOPS, merchant)
+            .await?
+            .ok_or_else(missing)
     }
 
     /// Returns an order of the mall with its lines, proven.
@@ -77,8 +84,13 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if there is none with this number.
     pub async fn mall_order(&self, id: u64) -> Result<WholeOrder, ChainError> {
         let at = Position(id.into());
-        let (order, lines) = tokio::try_join!(self.table_entry(&ORDERS, &at), self.table_entry(&LINES, &at))?;
-        let found = order.zip(lines).map(|(order, lines)| WholeOrder { order, lines });
+        let (order, lines) = tokio::try_join!(
+            self.table_entry(&ORDERS, &at),
+            self.table_entry(&LINES, &at)
+        )?;
+        let found = order
+            .zip(lines)
+            .map(|(order, lines)| WholeOrder { order, lines });
         found.ok_or_else(|| ChainError::NotFound(format!("there is no order {id}")))
     }
 
@@ -90,14 +102,24 @@ impl ChainClient {
     pub async fn catalogue(&self, merchant: AccountId) -> Result<Vec<Offer>, ChainError> {
         let mut all = Vec::<Offer>::new();
         while all.len() <= MAX_PRODUCTS {
-            let from = all.last().map_or(0, |last| last.product.id.saturating_add(1));
-            let page: Vec<Offer> = self.mall(Query::Catalogue { merchant, from, at_ms: now_ms() }).await?;
+            let from = all
+                .last()
+                .map_or(0, |last| last.product.id.saturating_add(1));
+            let page: Vec<Offer> = self
+                .mall(Query::Catalogue {
+                    merchant,
+                    from,
+                    at_ms: now_ms(),
+                })
+                .await?;
             if page.is_empty() {
                 return Ok(all);
             }
             all.extend(page);
         }
-        Err(ChainError::Refused(format!("the shop has more than {MAX_PRODUCTS} products")))
+        Err(ChainError::Refused(format!(
+            "the shop has more than {MAX_PRODUCTS} products"
+        )))
     }
 
     /// Drafts an order whose limits are the current total and the shortest return period, as one validator reports
@@ -111,7 +133,10 @@ impl ChainClient {
         merchant: AccountId,
         lines: Vec<Units>,
     ) -> Result<Purchase, ChainError> {
-        Ok(self.draft_with(merchant, lines, Choices::default()).await?.0)
+        Ok(self
+            .draft_with(merchant, lines, Choices::default())
+            .await?
+            .0)
     }
 
     /// There are no charges before protocol 4, or if the ledger would reject the choices. Planning then gives the reason.
@@ -122,11 +147,15 @@ impl ChainClient {
         choices: Choices,
     ) -> Result<(Purchase, Option<Charges>), ChainError> {
         if lines.len() > MAX_LINES {
-            return Err(ChainError::Refused(format!("an order has at most {MAX_LINES} lines; split it")));
+            return Err(ChainError::Refused(format!(
+                "an order has at most {MAX_LINES} lines; split it"
+            )));
         }
         let skus = lines.iter().map(|line| line.sku.clone()).collect();
-        let mut variants =
-            self.mall::<Vec<Option<OfferedVariant>>>(Query::Variants { merchant, skus }).await?.into_iter();
+        let mut variants = self
+            .mall::<Vec<Option<OfferedVariant>>>(Query::Variants { merchant, skus })
+            .await?
+            .into_iter();
         let mut max_total = 0u64;
         let mut min_return_days = u16::MAX;
         for Units { sku, quantity } in &lines {
@@ -141,7 +170,10 @@ impl ChainClient {
         }
         let mut charges = None;
         if self.protocol().await? >= 4 {
-            charges = self.quote_order(merchant, lines.clone(), choices).await?.ok();
+            charges = self
+                .quote_order(merchant, lines.clone(), choices)
+                .await?
+                .ok();
             max_total = charges.as_ref().map_or(max_total, Charges::total);
         }
         let purchase = Purchase {
@@ -164,10 +196,13 @@ impl ChainClient {
     ///
     /// See [`MallError`].
     pub async fn mall_act(&self, key: &KeyFile, act: &Act) -> Result<Receipt, MallError> {
-        self.planner(key).run(act.body()).await.map_err(|error| match error.into_rejection() {
-            Ok(Rejection { code, reason, .. }) => MallError::Rejected { code, reason },
-            Err(failed) => failed.into(),
-        })
+        self.planner(key)
+            .run(act.body())
+            .await
+            .map_err(|error| match error.into_rejection() {
+                Ok(Rejection { code, reason, .. }) => MallError::Rejected { code, reason },
+                Err(failed) => failed.into(),
+            })
     }
 
     /// Places an order, and returns its number. With a reference, repeating the call returns the same order.
@@ -175,7 +210,11 @@ impl ChainClient {
     /// # Errors
     ///
     /// See [`MallError`].
-    pub async fn place_purchase(&self, key: &KeyFile, purchase: Purchase) -> Result<u64, MallError> {
+    pub async fn place_purchase(
+        &self,
+        key: &KeyFile,
+        purchase: Purchase,
+    ) -> Result<u64, MallError> {
         Ok(order_in(&self.mall_act(key, &Act::Place(purchase.into())).await?)?.0)
     }
 
@@ -184,7 +223,14 @@ impl ChainClient {
     /// # Errors
     ///
     /// See [`MallError`].
-    pub async fn update_order(&self, key: &KeyFile, order: u64, step: Step) -> Result<(), MallError> {
-        self.mall_act(key, &Act::Update { order, step }).await.map(drop)
+    pub async fn update_order(
+        &self,
+        key: &KeyFile,
+        order: u64,
+        step: Step,
+    ) -> Result<(), MallError> {
+        self.mall_act(key, &Act::Update { order, step })
+            .await
+            .map(drop)
     }
 }

@@ -4,7 +4,8 @@ use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::growth::{self, Contributor, GrowthOverview};
 use wmall_chain_runtime::mall::{
-    CHARGES, Charges, Choices, OrderDetails, OrderQuote, POLICIES, Policy, Pricing, Query, Units, WholeOrder,
+    CHARGES, Charges, Choices, OrderDetails, OrderQuote, POLICIES, Policy, Pricing, Query, Units,
+    WholeOrder,
 };
 use wmall_client_light::ChainError;
 use wmall_ledger::{AccountId, Position};
@@ -22,7 +23,10 @@ impl ChainClient {
         if self.protocol().await? < 4 {
             return Ok(Policy::default());
         }
-        Ok(self.latest_entry(&POLICIES, merchant).await?.unwrap_or_default())
+        Ok(self
+            .latest_entry(&POLICIES, merchant)
+            .await?
+            .unwrap_or_default())
     }
 
     /// Returns the list and sale prices of up to 1,400 variants, unverified. An unlisted variant has none, and neither has
@@ -51,9 +55,16 @@ impl ChainClient {
     pub async fn order_details(&self, id: u64) -> Result<OrderDetails, ChainError> {
         let WholeOrder { order, lines } = self.mall_order(id).await?;
         let has_charges = self.protocol().await? >= 4;
-        let charges =
-            if has_charges { self.table_entry(&CHARGES, &Position(id.into())).await? } else { None };
-        Ok(OrderDetails { order, lines, charges })
+        let charges = if has_charges {
+            self.table_entry(&CHARGES, &Position(id.into())).await?
+        } else {
+            None
+        };
+        Ok(OrderDetails {
+            order,
+            lines,
+            charges,
+        })
     }
 
     /// Returns what an order would cost now, or why its method or coupon would be rejected, unverified. Needs protocol 4.
@@ -67,10 +78,23 @@ impl ChainClient {
         lines: Vec<Units>,
         choices: Choices,
     ) -> Result<Result<Charges, Rejection>, ChainError> {
-        Ok(match self.mall(Query::Quote { merchant, lines, choices, at_ms: now_ms() }).await? {
-            OrderQuote::Charges(charges) => Ok(charges),
-            OrderQuote::Rejected { code, details } => Err(Rejection { details, ..Rejection::of(code) }),
-        })
+        Ok(
+            match self
+                .mall(Query::Quote {
+                    merchant,
+                    lines,
+                    choices,
+                    at_ms: now_ms(),
+                })
+                .await?
+            {
+                OrderQuote::Charges(charges) => Ok(charges),
+                OrderQuote::Rejected { code, details } => Err(Rejection {
+                    details,
+                    ..Rejection::of(code)
+                }),
+            },
+        )
     }
 
     /// Passes the orders of a shop that closed in a time range to `visit`, in order of closing, until that returns false.
@@ -87,14 +111,22 @@ impl ChainClient {
         mut visit: impl FnMut(u64, OrderDetails) -> bool,
     ) -> Result<(), ChainError> {
         loop {
-            let query =
-                Query::Sales { merchant, from_ms: range_ms.start, from_order, until_ms: range_ms.end };
+            let query = Query::Sales {
+                merchant,
+                from_ms: range_ms.start,
+                from_order,
+                until_ms: range_ms.end,
+            };
             let page: Vec<OrderDetails> = self.mall(query).await?;
             if page.is_empty() {
                 return Ok(());
             }
             for sale in page {
-                range_ms.start = sale.order.history.last().map_or(range_ms.end, |last| last.at_ms);
+                range_ms.start = sale
+                    .order
+                    .history
+                    .last()
+                    .map_or(range_ms.end, |last| last.at_ms);
                 from_order = sale.order.id.saturating_add(1);
                 if !visit(range_ms.start, sale) {
                     return Ok(());
@@ -109,7 +141,8 @@ impl ChainClient {
     ///
     /// As [`Self::query_as`].
     pub async fn growth(&self) -> Result<GrowthOverview, ChainError> {
-        self.query_as("growth", json!(growth::Query::Overview { at_ms: now_ms() })).await
+        self.query_as("growth", json!(growth::Query::Overview { at_ms: now_ms() }))
+            .await
     }
 
     /// Returns an account's invitations, rewards in WMALL and monthly statements, unverified.
@@ -118,6 +151,7 @@ impl ChainClient {
     ///
     /// As [`Self::query_as`].
     pub async fn contributor(&self, account: AccountId) -> Result<Contributor, ChainError> {
-        self.query_as("growth", json!(growth::Query::Account(account))).await
+        self.query_as("growth", json!(growth::Query::Account(account)))
+            .await
     }
 }

@@ -50,25 +50,44 @@ impl Planner<'_> {
     /// # Errors
     ///
     /// [`PlanError::Draft`] with the first check that fails.
-    pub async fn check_draft(&self, draft: Transaction, role: SigningAs) -> Result<CheckedDraft, PlanError> {
+    pub async fn check_draft(
+        &self,
+        draft: Transaction,
+        role: SigningAs,
+    ) -> Result<CheckedDraft, PlanError> {
         let unsigned = &draft.unsigned;
         let id = unsigned.id();
-        let is_intact =
-            draft.signatures.iter().all(|signed| Zip215.check(&signed.key, &id.0, &signed.signature));
+        let is_intact = draft
+            .signatures
+            .iter()
+            .all(|signed| Zip215.check(&signed.key, &id.0, &signed.signature));
         let is_council = matches!(role, SigningAs::Council | SigningAs::LaterCouncil);
-        let is_decision =
-            unsigned.sender == council() && unsigned.fee_payer.is_none() && has_decisions(&unsigned.body);
-        require(decode_act(&unsigned.body).is_some(), InvalidDraft::UnknownAction)?;
+        let is_decision = unsigned.sender == council()
+            && unsigned.fee_payer.is_none()
+            && has_decisions(&unsigned.body);
+        require(
+            decode_act(&unsigned.body).is_some(),
+            InvalidDraft::UnknownAction,
+        )?;
         require(is_decision || !is_council, InvalidDraft::NoDecision)?;
-        require(unsigned.chain == self.chain.genesis().id().0.0, InvalidDraft::OtherChain)?;
-        require(unsigned.valid_until_ms >= wmall_base::clock::now_ms(), InvalidDraft::Expired)?;
+        require(
+            unsigned.chain == self.chain.genesis().id().0.0,
+            InvalidDraft::OtherChain,
+        )?;
+        require(
+            unsigned.valid_until_ms >= wmall_base::clock::now_ms(),
+            InvalidDraft::Expired,
+        )?;
         require(is_intact, InvalidDraft::InvalidSignature)?;
         match role {
             SigningAs::Party => require(self.is_party(&draft).await?, InvalidDraft::NotParty)?,
             SigningAs::Council | SigningAs::LaterCouncil => self.check_member(&draft, role).await?,
             SigningAs::Auditor => drop(self.audit(&draft).await?),
         }
-        Ok(CheckedDraft { draft, signer: self.key.public() })
+        Ok(CheckedDraft {
+            draft,
+            signer: self.key.public(),
+        })
     }
 
     /// Opens a hidden payment as its auditor.
@@ -76,19 +95,34 @@ impl Planner<'_> {
     /// # Errors
     ///
     /// [`PlanError::Draft`] if the key is not its auditor, is also a party to it, or cannot read the amounts.
-    pub async fn audit(&self, draft: &Transaction) -> Result<(shielded::Move, Vec<AuditedNote>), PlanError> {
+    pub async fn audit(
+        &self,
+        draft: &Transaction,
+    ) -> Result<(shielded::Move, Vec<AuditedNote>), PlanError> {
         let Some(shielded::Act::Move(action)) = shielded::Act::of(&draft.unsigned.body) else {
             return Err(InvalidDraft::NotAuditor.into());
         };
         require(!self.is_party(draft).await?, InvalidDraft::SpendsOwnFunds)?;
-        require(action.auditor == Some(self.key.account()), InvalidDraft::NotAuditor)?;
-        let notes = AuditedNote::all_in(&action, self.key).ok_or(InvalidDraft::UnreadableAmounts)?;
+        require(
+            action.auditor == Some(self.key.account()),
+            InvalidDraft::NotAuditor,
+        )?;
+        let notes =
+            AuditedNote::all_in(&action, self.key).ok_or(InvalidDraft::UnreadableAmounts)?;
         Ok((action, notes))
     }
 
-    async fn is_party(&self, Transaction { unsigned, .. }: &Transaction) -> Result<bool, ChainError> {
-        for account in
-            [Some(unsigned.sender), unsigned.fee_payer, cosigner_of(&unsigned.body)].iter().flatten()
+    async fn is_party(
+        &self,
+        Transaction { unsigned, .. }: &Transaction,
+    ) -> Result<bool, ChainError> {
+        for account in [
+            Some(unsigned.sender),
+            unsigned.fee_payer,
+            cosigner_of(&unsigned.body),
+        ]
+        .iter()
+        .flatten()
         {
             if self.chain.signs_for(&self.key.public(), account).await? {
                 return Ok(true);
@@ -99,12 +133,29 @@ impl Planner<'_> {
 
     async fn check_member(&self, draft: &Transaction, role: SigningAs) -> Result<(), InvalidDraft> {
         let Ok((members, needed)) = self.chain.council().await else {
-            let is_founder = self.chain.genesis().council.keys.contains(&self.key.public());
-            return require(is_founder || role == SigningAs::LaterCouncil, InvalidDraft::CouncilUnknown);
+            let is_founder = self
+                .chain
+                .genesis()
+                .council
+                .keys
+                .contains(&self.key.public());
+            return require(
+                is_founder || role == SigningAs::LaterCouncil,
+                InvalidDraft::CouncilUnknown,
+            );
         };
-        require(members.contains(&self.key.public()), InvalidDraft::NotOnCouncil)?;
-        let are_members = draft.signatures.iter().all(|signed| members.contains(&signed.key));
-        require(are_members && draft.unsigned.signatures >= needed, InvalidDraft::OtherCouncil)
+        require(
+            members.contains(&self.key.public()),
+            InvalidDraft::NotOnCouncil,
+        )?;
+        let are_members = draft
+            .signatures
+            .iter()
+            .all(|signed| members.contains(&signed.key));
+        require(
+            are_members && draft.unsigned.signatures >= needed,
+            InvalidDraft::OtherCouncil,
+        )
     }
 }
 
@@ -137,8 +188,15 @@ impl ChainClient {
     /// # Errors
     ///
     /// Only the [common errors](ChainClient#errors).
-    pub async fn signs_for(&self, key: &PublicKey, account: &AccountId) -> Result<bool, ChainError> {
-        Ok(self.keys_of(account).await?.map_or(AccountId::of(key) == *account, |keys| keys.contains(key)))
+    pub async fn signs_for(
+        &self,
+        key: &PublicKey,
+        account: &AccountId,
+    ) -> Result<bool, ChainError> {
+        Ok(self
+            .keys_of(account)
+            .await?
+            .map_or(AccountId::of(key) == *account, |keys| keys.contains(key)))
     }
 
     /// Sends a draft that has all its signatures.
@@ -146,11 +204,19 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`PlanError::NonceUsed`] if it must be drafted again, and otherwise [`PlanError::Send`].
-    pub async fn send_draft(&self, draft: &Transaction, until: Stage) -> Result<Acknowledged, PlanError> {
-        let sent = self.send_before(draft, until, Instant::now() + self.network.timeout).await;
+    pub async fn send_draft(
+        &self,
+        draft: &Transaction,
+        until: Stage,
+    ) -> Result<Acknowledged, PlanError> {
+        let sent = self
+            .send_before(draft, until, Instant::now() + self.network.timeout)
+            .await;
         sent.map_err(|unsent| match unsent {
             Unsent::NonceUsed(error) if !error.is_in_doubt() => PlanError::NonceUsed(error),
-            Unsent::NonceUsed(error) | Unsent::Other(error) => SendError::of(error, &draft.unsigned).into(),
+            Unsent::NonceUsed(error) | Unsent::Other(error) => {
+                SendError::of(error, &draft.unsigned).into()
+            }
         })
     }
 }

@@ -21,7 +21,11 @@ pub struct Rejection {
 impl Rejection {
     /// Returns the failure that a receipt's nonzero code stands for.
     pub fn of(code: u16) -> Self {
-        Self { code, reason: explain(code), details: None }
+        Self {
+            code,
+            reason: explain(code),
+            details: None,
+        }
     }
 
     /// Returns the code's name and hint.
@@ -31,7 +35,9 @@ impl Rejection {
 
     /// Returns the cause, with its amounts and accounts in a front end's style.
     pub fn render(&self, style: &mut Style<'_>) -> String {
-        self.details.as_ref().map_or_else(|| self.reason.clone(), |details| details.render(style))
+        self.details
+            .as_ref()
+            .map_or_else(|| self.reason.clone(), |details| details.render(style))
     }
 }
 
@@ -94,7 +100,11 @@ pub enum PlanError {
 
 impl From<ChainError> for PlanError {
     fn from(error: ChainError) -> Self {
-        SendError { error, in_doubt: None }.into()
+        SendError {
+            error,
+            in_doubt: None,
+        }
+        .into()
     }
 }
 
@@ -104,7 +114,10 @@ impl PlanError {
         match self {
             Self::Rejected(rejection) | Self::Failed(rejection) => Ok(rejection),
             Self::Send(failed) => Err(failed),
-            other => Err(SendError { error: ChainError::Refused(other.to_string()), in_doubt: None }),
+            other => Err(SendError {
+                error: ChainError::Refused(other.to_string()),
+                in_doubt: None,
+            }),
         }
     }
 }

@@ -55,7 +55,11 @@ impl Plan {
 impl ChainClient {
     /// Returns a planner for the [account of a key](KeyFile::account).
     pub fn planner<'a>(&'a self, key: &'a KeyFile) -> Planner<'a> {
-        Planner { chain: self, key, sponsor: None }
+        Planner {
+            chain: self,
+            key,
+            sponsor: None,
+        }
     }
 }
 
@@ -63,13 +67,19 @@ impl<'a> Planner<'a> {
     /// Sets a key that signs too, pays the fee, and lends its permit on a restricted chain.
     #[must_use]
     pub fn sponsor(self, sponsor: Option<&'a KeyFile>) -> Self {
-        Self { sponsor: sponsor.filter(|sponsor| sponsor.account() != self.key.account()), ..self }
+        Self {
+            sponsor: sponsor.filter(|sponsor| sponsor.account() != self.key.account()),
+            ..self
+        }
     }
 
     /// Returns the transaction that a plan for `body` would have.
     pub fn unsigned(&self, body: Body) -> Unsigned {
         let unsigned = Unsigned::new(&self.chain.genesis().id(), self.key.account(), 0, 0, body);
-        Unsigned { fee_payer: self.sponsor.map(KeyFile::account), ..unsigned }
+        Unsigned {
+            fee_payer: self.sponsor.map(KeyFile::account),
+            ..unsigned
+        }
     }
 
     /// Simulates an action.
@@ -80,8 +90,17 @@ impl<'a> Planner<'a> {
     pub async fn plan(&self, action: impl Into<Provable>) -> Result<Plan, PlanError> {
         let action = action.into();
         let unsigned = self.unsigned(action.body.clone());
-        let signers = Vec::from_iter([self.key].into_iter().chain(self.sponsor).map(KeyFile::public));
-        Ok(Plan { fee: self.chain.check(&unsigned, &signers).await?, unsigned, action })
+        let signers = Vec::from_iter(
+            [self.key]
+                .into_iter()
+                .chain(self.sponsor)
+                .map(KeyFile::public),
+        );
+        Ok(Plan {
+            fee: self.chain.check(&unsigned, &signers).await?,
+            unsigned,
+            action,
+        })
     }
 
     /// Simulates a plan again, after a person has taken time to review it.
@@ -90,7 +109,11 @@ impl<'a> Planner<'a> {
     ///
     /// As [`Self::plan`], or [`PlanError::FeeRose`].
     pub async fn recheck(&self, plan: &Plan) -> Result<(), PlanError> {
-        if self.plan(plan.action.clone()).await?.fee > plan.fee { Err(PlanError::FeeRose) } else { Ok(()) }
+        if self.plan(plan.action.clone()).await?.fee > plan.fee {
+            Err(PlanError::FeeRose)
+        } else {
+            Ok(())
+        }
     }
 
     /// Signs and sends a plan, as [`ChainClient::execute`] does. The receipt can still have a failure.
@@ -102,7 +125,10 @@ impl<'a> Planner<'a> {
         if plan.unsigned != self.unsigned(plan.action.body.clone()) {
             return Err(InvalidDraft::NotParty.into());
         }
-        Ok(self.chain.execute_proven(self.key, self.sponsor, &plan.action, until).await?)
+        Ok(self
+            .chain
+            .execute_proven(self.key, self.sponsor, &plan.action, until)
+            .await?)
     }
 
     /// Plans and sends an action, and returns its proven receipt. A repeated payment returns the first receipt.
@@ -115,9 +141,12 @@ impl<'a> Planner<'a> {
         let receipt = sent.acknowledged.into_final()?.receipt;
         match (receipt.code, Referenced::repeated_by(&receipt)) {
             (0, None) => Ok(receipt),
-            (0, Some(first)) => {
-                Ok(self.chain.receipt_in_block(first.transaction.into(), first.height).await?.0.receipt)
-            }
+            (0, Some(first)) => Ok(self
+                .chain
+                .receipt_in_block(first.transaction.into(), first.height)
+                .await?
+                .0
+                .receipt),
             (code, _) => Err(PlanError::Failed(Rejection::of(code))),
         }
     }

@@ -14,17 +14,24 @@ use crate::ChainClient;
 
 /// Calls `chain_preview`, or the nearest method that a validator of an older release has.
 async fn simulate_at(client: &WsClient, transaction: &Bytes) -> Result<PreviewView, ChainError> {
-    let is_missing =
-        |error: &CallError| matches!(error, CallError::Call(error) if error.code() == METHOD_NOT_FOUND_CODE);
+    let is_missing = |error: &CallError| matches!(error, CallError::Call(error) if error.code() == METHOD_NOT_FOUND_CODE);
     match client.preview(transaction.clone()).await {
         Err(error) if is_missing(&error) => {}
         response => return response.map_err(failed),
     }
     let simulation = match client.simulate(transaction.clone()).await {
         Err(error) if is_missing(&error) => {
-            let EstimateView { fee, fee_text, code } =
-                client.estimate(transaction.clone()).await.map_err(failed)?;
-            SimulationView { fee, fee_text, code, reason: (code != 0).then(|| explain(code)) }
+            let EstimateView {
+                fee,
+                fee_text,
+                code,
+            } = client.estimate(transaction.clone()).await.map_err(failed)?;
+            SimulationView {
+                fee,
+                fee_text,
+                code,
+                reason: (code != 0).then(|| explain(code)),
+            }
         }
         response => response.map_err(failed)?,
     };
@@ -56,13 +63,26 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`PlanError::Rejected`] if it would fail.
-    pub async fn check(&self, unsigned: &Unsigned, signers: &[PublicKey]) -> Result<u64, PlanError> {
-        let PreviewView { simulation: SimulationView { fee, code, reason, .. }, details, .. } =
-            self.preview(unsigned, signers).await?;
+    pub async fn check(
+        &self,
+        unsigned: &Unsigned,
+        signers: &[PublicKey],
+    ) -> Result<u64, PlanError> {
+        let PreviewView {
+            simulation: SimulationView {
+                fee, code, reason, ..
+            },
+            details,
+            ..
+        } = self.preview(unsigned, signers).await?;
         if code == 0 {
             return Ok(fee);
         }
-        Err(PlanError::Rejected(Rejection { code, reason: reason.unwrap_or_else(|| explain(code)), details }))
+        Err(PlanError::Rejected(Rejection {
+            code,
+            reason: reason.unwrap_or_else(|| explain(code)),
+            details,
+        }))
     }
 
     /// Like [`Self::check`], as if enough members of the council had signed.
@@ -76,24 +96,51 @@ impl ChainClient {
         self.check(unsigned, &members).await
     }
 
-    async fn preview(&self, unsigned: &Unsigned, signers: &[PublicKey]) -> Result<PreviewView, ChainError> {
-        let mut signatures: Vec<_> =
-            signers.iter().map(|key| Signed { key: *key, signature: [0; 64] }).collect();
+    async fn preview(
+        &self,
+        unsigned: &Unsigned,
+        signers: &[PublicKey],
+    ) -> Result<PreviewView, ChainError> {
+        let mut signatures: Vec<_> = signers
+            .iter()
+            .map(|key| Signed {
+                key: *key,
+                signature: [0; 64],
+            })
+            .collect();
         signatures.sort_by_key(|signed| signed.key);
         signatures.dedup();
-        let unsigned = Unsigned { signatures: signatures.len() as u8, ..unsigned.clone() };
+        let unsigned = Unsigned {
+            signatures: signatures.len() as u8,
+            ..unsigned.clone()
+        };
         let home = self.home(&unsigned.sender).await;
-        let bytes = Bytes(encode(&Transaction { unsigned, signatures }));
-        let mut outcome = Err(ChainError::Unreachable("the configuration lists no validators".into()));
+        let bytes = Bytes(encode(&Transaction {
+            unsigned,
+            signatures,
+        }));
+        let mut outcome = Err(ChainError::Unreachable(
+            "the configuration lists no validators".into(),
+        ));
         let mut witnesses = self.network.witnesses();
-        for validator in self.network.validators.iter().cycle().skip(home).take(self.network.validators.len())
+        for validator in self
+            .network
+            .validators
+            .iter()
+            .cycle()
+            .skip(home)
+            .take(self.network.validators.len())
         {
             let response = async {
-                let (client, status) = self.network.dial_witness(validator, QUICK_CALL_TIMEOUT).await?;
+                let (client, status) = self
+                    .network
+                    .dial_witness(validator, QUICK_CALL_TIMEOUT)
+                    .await?;
                 let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
-                let simulated = tokio::time::timeout(QUICK_CALL_TIMEOUT, simulate_at(&client, &bytes))
-                    .await
-                    .map_err(late)??;
+                let simulated =
+                    tokio::time::timeout(QUICK_CALL_TIMEOUT, simulate_at(&client, &bytes))
+                        .await
+                        .map_err(late)??;
                 Ok::<_, ChainError>((status, simulated))
             };
             match response.await {

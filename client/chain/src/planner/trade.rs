@@ -35,9 +35,12 @@ pub enum Trade {
 impl Trade {
     /// Returns the worst result to accept: the highest cost, or the lowest proceeds.
     pub fn limit(self, quote: u64, slippage_bps: u16) -> u64 {
-        let margin = (u128::from(quote) * u128::from(BPS.min(slippage_bps.into())) / u128::from(BPS)) as u64;
+        let margin =
+            (u128::from(quote) * u128::from(BPS.min(slippage_bps.into())) / u128::from(BPS)) as u64;
         match self {
-            Self::Buy(_) | Self::Redeem(_) | Self::Treasury(Side::Buy) => quote.saturating_add(margin),
+            Self::Buy(_) | Self::Redeem(_) | Self::Treasury(Side::Buy) => {
+                quote.saturating_add(margin)
+            }
             Self::Sell(_) | Self::Convert { .. } | Self::Mint(_) | Self::Treasury(Side::Sell) => {
                 quote - margin
             }
@@ -47,12 +50,49 @@ impl Trade {
     /// Returns the action for this many units of the points, or of WMALL.
     pub fn body(self, units: u64, limit: u64, reference: String) -> Body {
         match self {
-            Self::Sell(merchant) => exchange::Act::Sell { merchant, units, limit, reference }.body(),
-            Self::Buy(merchant) => exchange::Act::Buy { merchant, units, limit, reference }.body(),
-            Self::Mint(merchant) => reserve::Act::Mint { merchant, units, limit, reference }.body(),
-            Self::Redeem(merchant) => reserve::Act::Redeem { merchant, units, limit, reference }.body(),
-            Self::Convert { from, to } => exchange::Act::Convert { from, to, units, limit, reference }.body(),
-            Self::Treasury(side) => market::Act::TradeWithTreasury { side, units, limit, reference }.body(),
+            Self::Sell(merchant) => exchange::Act::Sell {
+                merchant,
+                units,
+                limit,
+                reference,
+            }
+            .body(),
+            Self::Buy(merchant) => exchange::Act::Buy {
+                merchant,
+                units,
+                limit,
+                reference,
+            }
+            .body(),
+            Self::Mint(merchant) => reserve::Act::Mint {
+                merchant,
+                units,
+                limit,
+                reference,
+            }
+            .body(),
+            Self::Redeem(merchant) => reserve::Act::Redeem {
+                merchant,
+                units,
+                limit,
+                reference,
+            }
+            .body(),
+            Self::Convert { from, to } => exchange::Act::Convert {
+                from,
+                to,
+                units,
+                limit,
+                reference,
+            }
+            .body(),
+            Self::Treasury(side) => market::Act::TradeWithTreasury {
+                side,
+                units,
+                limit,
+                reference,
+            }
+            .body(),
         }
     }
 }
@@ -81,7 +121,9 @@ impl ChainClient {
                     .map(|price| Price::new(price, WMALL_DECIMALS, BPS));
                 Ok(match side {
                     Side::Buy => price.and_then(|price| price.cost(units)).unwrap_or(0),
-                    Side::Sell => price.and_then(|price| price.proceeds(units)).unwrap_or(u64::MAX),
+                    Side::Sell => price
+                        .and_then(|price| price.proceeds(units))
+                        .unwrap_or(u64::MAX),
                 })
             }
         }
@@ -93,7 +135,10 @@ impl ChainClient {
     ///
     /// As [`Self::parameter`].
     pub async fn withdrawal_fee(&self, units: u64) -> Result<u64, ChainError> {
-        Ok(reserve::withdrawal_fee(units, self.parameter(&reserve::WITHDRAWAL_FEE).await?))
+        Ok(reserve::withdrawal_fee(
+            units,
+            self.parameter(&reserve::WITHDRAWAL_FEE).await?,
+        ))
     }
 
     /// Returns the value of a module's parameter, without a proof.
@@ -101,9 +146,18 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`ChainError::NotFound`] if the chain's protocol does not have it.
-    pub async fn parameter(&self, ModuleParameter { name, .. }: &ModuleParameter) -> Result<u64, ChainError> {
-        let found = self.module_parameters().await?.into_iter().find(|found| found.name == *name);
-        Ok(found.ok_or_else(|| ChainError::NotFound(format!("the chain has no parameter {name}")))?.value)
+    pub async fn parameter(
+        &self,
+        ModuleParameter { name, .. }: &ModuleParameter,
+    ) -> Result<u64, ChainError> {
+        let found = self
+            .module_parameters()
+            .await?
+            .into_iter()
+            .find(|found| found.name == *name);
+        Ok(found
+            .ok_or_else(|| ChainError::NotFound(format!("the chain has no parameter {name}")))?
+            .value)
     }
 }
 
@@ -114,8 +168,19 @@ mod tests {
     #[test]
     fn slippage_raises_a_cost_and_lowers_proceeds() {
         let shop = AccountId([1; 32]);
-        let trades = [Trade::Buy(shop), Trade::Redeem(shop), Trade::Sell(shop), Trade::Mint(shop)];
-        assert_eq!(trades.map(|trade| trade.limit(1199, 50)), [1204, 1204, 1194, 1194]);
-        assert_eq!(trades.map(|trade| trade.limit(u64::MAX, u16::MAX)), [u64::MAX, u64::MAX, 0, 0]);
+        let trades = [
+            Trade::Buy(shop),
+            Trade::Redeem(shop),
+            Trade::Sell(shop),
+            Trade::Mint(shop),
+        ];
+        assert_eq!(
+            trades.map(|trade| trade.limit(1199, 50)),
+            [1204, 1204, 1194, 1194]
+        );
+        assert_eq!(
+            trades.map(|trade| trade.limit(u64::MAX, u16::MAX)),
+            [u64::MAX, u64::MAX, 0, 0]
+        );
     }
 }

@@ -50,7 +50,9 @@ impl ChainClient {
                 "the council of chain {own:.16} has not connected chain {peer:.16}; see `wmall bridge connect`"
             ))
         };
-        self.latest_entry(&PEERS, &self.link(peer).await?.peer).await?.ok_or_else(none)
+        self.latest_entry(&PEERS, &self.link(peer).await?.peer)
+            .await?
+            .ok_or_else(none)
     }
 
     /// Returns the first 65,536 transfers that this chain has sent and not settled, as one validator reports them.
@@ -62,8 +64,12 @@ impl ChainClient {
         let mut all = Vec::new();
         let mut from = 0u64;
         while all.len() < MAX_TRANSFERS {
-            let page: Vec<Transfer> =
-                self.query_as("channels", json!({ "outbox": { "from": from.to_string() } })).await?;
+            let page: Vec<Transfer> = self
+                .query_as(
+                    "channels",
+                    json!({ "outbox": { "from": from.to_string() } }),
+                )
+                .await?;
             let Some(last) = page.last() else { break };
             from = last.id.saturating_add(1);
             all.extend(page);
@@ -74,8 +80,20 @@ impl ChainClient {
     /// Returns the action with which another chain's council connects to this chain. It names the validators of this
     /// chain's genesis, so each member of that council can compare them with the genesis.
     pub fn connection(&self, side: Side) -> Body {
-        let validators = self.network.genesis.validators.iter().map(|validator| validator.key).collect();
-        Act::Connect { peer: self.network.genesis.id().0.0, epoch: 0, validators, side }.body()
+        let validators = self
+            .network
+            .genesis
+            .validators
+            .iter()
+            .map(|validator| validator.key)
+            .collect();
+        Act::Connect {
+            peer: self.network.genesis.id().0.0,
+            epoch: 0,
+            validators,
+            side,
+        }
+        .body()
     }
 
     /// Brings this chain's record of `peer`'s validators up to date, so that retired ones are no longer trusted.
@@ -90,7 +108,10 @@ impl ChainClient {
         let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
         // An idle peer has no block of its new epoch yet.
         if self.follow_to(peer, key, &certified).await? && certified.is_last_of_its_epoch() {
-            let follow = Act::Follow { peer: peer.network.genesis.id().0.0, checkpoint: encode(&certified) };
+            let follow = Act::Follow {
+                peer: peer.network.genesis.id().0.0,
+                checkpoint: encode(&certified),
+            };
             self.act(key, follow.body()).await?;
         }
         Ok(())
@@ -106,17 +127,40 @@ impl ChainClient {
         let id = peer.network.genesis.id().0.0;
         let epoch = certified.checkpoint.epoch.0;
         let known = self.peer(&id).await?.epoch;
-        let (_, ends) = peer.network.light_at(&*peer.nearest().await?, epoch).await?;
-        for end in ends.iter().filter(|end| (known..epoch).contains(&end.checkpoint.epoch.0)) {
+        let (_, ends) = peer
+            .network
+            .light_at(&*peer.nearest().await?, epoch)
+            .await?;
+        for end in ends
+            .iter()
+            .filter(|end| (known..epoch).contains(&end.checkpoint.epoch.0))
+        {
             // This fails if another relay was faster. Any other failure shows in the next step.
-            self.act(key, Act::Follow { peer: id, checkpoint: encode(end) }.body()).await?;
+            self.act(
+                key,
+                Act::Follow {
+                    peer: id,
+                    checkpoint: encode(end),
+                }
+                .body(),
+            )
+            .await?;
         }
         Ok(known <= epoch)
     }
 
     /// Makes this chain certify a new block, with a transaction that has no effect.
     async fn advance(&self, key: &KeyFile) -> Result<(), ChainError> {
-        self.act(key, Act::Follow { peer: [0; 32], checkpoint: Vec::new() }.body()).await.map(drop)
+        self.act(
+            key,
+            Act::Follow {
+                peer: [0; 32],
+                checkpoint: Vec::new(),
+            }
+            .body(),
+        )
+        .await
+        .map(drop)
     }
 
     /// Returns a proof of an entry of this chain that `verifier` accepts.
@@ -152,38 +196,69 @@ impl ChainClient {
         let at = Position(id.into());
         let sent = OUTBOX.key(&at);
         let link = peer.link(&own).await?;
-        let proven = if link.bound.is_some() { BOUND_OUTBOX.key(&at) } else { sent };
+        let proven = if link.bound.is_some() {
+            BOUND_OUTBOX.key(&at)
+        } else {
+            sent
+        };
         let claim = CLAIMED.key(&(link.peer, id));
         let is_settleable = |((certified, _), claimed): &ProvenEntry| {
             claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
         };
         let mut obstacle = "no certified block has it yet".into();
-        if !peer.newest_entry(&claim).await.is_ok_and(|entry| is_settleable(&entry)) {
+        if !peer
+            .newest_entry(&claim)
+            .await
+            .is_ok_and(|entry| is_settleable(&entry))
+        {
             if now_ms() > transfer.deadline_ms {
                 // Only a block after the deadline proves that the transfer has expired.
                 peer.advance(key).await?;
             } else if let (proof, Some(_)) = self.entry_for(peer, key, &proven).await? {
-                let claimed =
-                    peer.act(key, Act::Claim { peer: own, id, proof: encode(&proof) }.body()).await?;
+                let claimed = peer
+                    .act(
+                        key,
+                        Act::Claim {
+                            peer: own,
+                            id,
+                            proof: encode(&proof),
+                        }
+                        .body(),
+                    )
+                    .await?;
                 obstacle = explain(claimed.receipt.code);
             }
         }
-        let failed = |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
+        let failed =
+            |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
         let outcome = Some(peer.entry_for(self, key, &claim).await?).filter(is_settleable);
         let (proof, claimed) = outcome.ok_or_else(|| failed("claim", obstacle))?;
         let mut proof = encode(&proof);
         if self.link(&transfer.peer).await?.own != own {
             let mut all = Vec::new();
             for earlier in self.lineage().await?.into_iter().rev() {
-                all.push(encode(&peer.entry_for(self, key, &CLAIMED.key(&(earlier, id))).await?.0));
+                all.push(encode(
+                    &peer
+                        .entry_for(self, key, &CLAIMED.key(&(earlier, id)))
+                        .await?
+                        .0,
+                ));
             }
             proof = encode(&all);
         }
-        let code = self.act(key, Act::Settle { id, proof }.body()).await?.receipt.code;
+        let code = self
+            .act(key, Act::Settle { id, proof }.body())
+            .await?
+            .receipt
+            .code;
         if code != 0 && self.newest_entry(&sent).await?.1.is_some() {
             return Err(failed("settle", explain(code)));
         }
-        Ok(if claimed.is_some() { Relayed::Delivered } else { Relayed::Refunded })
+        Ok(if claimed.is_some() {
+            Relayed::Delivered
+        } else {
+            Relayed::Refunded
+        })
     }
 
     /// Returns the ids that a bridge uses, and whether it is paused.
@@ -192,7 +267,11 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn link(&self, peer: &[u8; 32]) -> Result<Link, ChainError> {
-        let stored = if self.protocol().await? >= 4 { self.latest_entry(&LINKS, peer).await? } else { None };
+        let stored = if self.protocol().await? >= 4 {
+            self.latest_entry(&LINKS, peer).await?
+        } else {
+            None
+        };
         Ok(stored.unwrap_or(Link::new(self.genesis().id().0.0, *peer)))
     }
 
@@ -211,8 +290,20 @@ impl ChainClient {
             if id != successor && peer.link(&self.link(&id).await?.own).await?.own == successor {
                 return Ok(None);
             }
-            let validators = peer.genesis().validators.iter().map(|validator| validator.key).collect();
-            return Ok((id != successor).then(|| Act::Repoint { peer: id, successor, validators }.body()));
+            let validators = peer
+                .genesis()
+                .validators
+                .iter()
+                .map(|validator| validator.key)
+                .collect();
+            return Ok((id != successor).then(|| {
+                Act::Repoint {
+                    peer: id,
+                    successor,
+                    validators,
+                }
+                .body()
+            }));
         }
         Ok(None)
     }

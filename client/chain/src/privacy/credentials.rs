@@ -6,8 +6,8 @@ use bincode::{Decode, Encode};
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::credentials::{
-    Act, Enrol, HOLDERS, Holder, ISSUERS, Issuer, PURPOSES, Purpose, PurposeId, WeeklyCertificate, header,
-    holder_position, messages, week_of,
+    Act, Enrol, HOLDERS, Holder, ISSUERS, Issuer, PURPOSES, Purpose, PurposeId, WeeklyCertificate,
+    header, holder_position, messages, week_of,
 };
 use wmall_client_light::ChainError;
 use wmall_client_store::ReaderKey;
@@ -26,7 +26,10 @@ fn refused(why: ProofError) -> ChainError {
 }
 
 fn signed_messages(week: u64, values: &[String]) -> Vec<Vec<u8>> {
-    messages(week, values.iter().map(Some)).into_iter().flatten().collect()
+    messages(week, values.iter().map(Some))
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// A holder's certificates with its secret. Whoever has this can act under the holder's pseudonyms.
@@ -47,12 +50,15 @@ impl CredentialFile {
 
     /// Returns `None` unless `bytes` are a credential file with valid signatures.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        decode::<Self>(bytes.strip_prefix(MAGIC)?).ok().filter(Self::is_valid)
+        decode::<Self>(bytes.strip_prefix(MAGIC)?)
+            .ok()
+            .filter(Self::is_valid)
     }
 
     /// Returns whether this file has the secret of `old`, for the same issuer, and so can replace it.
     pub fn renews(&self, old: &Self) -> bool {
-        (self.chain, self.issuer, encode(&self.secret)) == (old.chain, old.issuer, encode(&old.secret))
+        (self.chain, self.issuer, encode(&self.secret))
+            == (old.chain, old.issuer, encode(&old.secret))
     }
 
     /// Returns the certificates: for one week, or two.
@@ -100,18 +106,25 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if there is none.
     pub async fn purpose(&self, id: &PurposeId) -> Result<Purpose, ChainError> {
-        let none =
-            || ChainError::NotFound(format!("{} has no purpose named {:?}", id.owner.address(), id.name));
+        let none = || {
+            ChainError::NotFound(format!(
+                "{} has no purpose named {:?}",
+                id.owner.address(),
+                id.name
+            ))
+        };
         self.latest_entry(&PURPOSES, id).await?.ok_or_else(none)
     }
 
     async fn holder(&self, issuer: &AccountId, holder: &AccountId) -> Result<Holder, ChainError> {
-        self.latest_entry(&HOLDERS, &holder_position(issuer, holder)).await?.ok_or_else(|| {
-            ChainError::NotFound(format!(
-                "{} has not run `wmall credential apply` for this issuer",
-                holder.address()
-            ))
-        })
+        self.latest_entry(&HOLDERS, &holder_position(issuer, holder))
+            .await?
+            .ok_or_else(|| {
+                ChainError::NotFound(format!(
+                    "{} has not run `wmall credential apply` for this issuer",
+                    holder.address()
+                ))
+            })
     }
 
     /// Returns the action that makes the key's account an issuer of these attributes.
@@ -120,8 +133,11 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the key cannot be derived.
     pub fn found_issuer(&self, key: &KeyFile, attributes: Vec<String>) -> Result<Body, ChainError> {
-        Ok(Act::Found(Issuer { key: IssuerKey::of_seed(&key.seed()).map_err(refused)?.public(), attributes })
-            .body())
+        Ok(Act::Found(Issuer {
+            key: IssuerKey::of_seed(&key.seed()).map_err(refused)?.public(),
+            attributes,
+        })
+        .body())
     }
 
     /// Returns the action with which the key's account applies to an issuer, with a new secret.
@@ -131,10 +147,17 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the secret cannot be made.
     pub fn application(&self, key: &KeyFile, issuer: AccountId) -> Result<Body, ChainError> {
         let (secret, request) = credential::request().map_err(refused)?;
-        let backup = ReaderKey::of_account(key).id().seal_message(BACKUP_INFO, &secret);
-        let backup =
-            backup.ok_or_else(|| ChainError::Refused("cannot encrypt the holder's secret".into()))?;
-        Ok(Act::Apply { issuer, request, backup }.body())
+        let backup = ReaderKey::of_account(key)
+            .id()
+            .seal_message(BACKUP_INFO, &secret);
+        let backup = backup
+            .ok_or_else(|| ChainError::Refused("cannot encrypt the holder's secret".into()))?;
+        Ok(Act::Apply {
+            issuer,
+            request,
+            backup,
+        }
+        .body())
     }
 
     /// As an issuer, signs a holder's attributes for a week, for [`Act::Certify`].
@@ -151,16 +174,24 @@ impl ChainClient {
         let request = self.holder(&key.account(), &holder).await?.request;
         let header = header(&self.network.genesis.id().0.0, &key.account());
         let registered = self.issuer(&key.account()).await?.key;
-        let issuer = IssuerKey::of_seed(&key.seed()).ok().filter(|issuer| issuer.public() == registered);
+        let issuer = IssuerKey::of_seed(&key.seed())
+            .ok()
+            .filter(|issuer| issuer.public() == registered);
         let issuer = issuer.ok_or_else(|| {
             ChainError::Refused(
-                "the issuer has another key; register this one with `wmall credential issuer`".into(),
+                "the issuer has another key; register this one with `wmall credential issuer`"
+                    .into(),
             )
         })?;
         let signature = issuer.sign(&request, &header, &signed_messages(week, &values));
         let signature =
             signature.map_err(|why| ChainError::Refused(format!("{}: {why}", holder.address())))?;
-        Ok(WeeklyCertificate { holder, week, values, signature })
+        Ok(WeeklyCertificate {
+            holder,
+            week,
+            values,
+            signature,
+        })
     }
 
     /// Recovers a holder's credential from its key and the chain. The validator learns who asked, so do this well before
@@ -169,9 +200,17 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`ChainError::NotFound`] if the holder has no current certificate, [`ChainError::NotProven`] if that is invalid.
-    pub async fn credential(&self, key: &KeyFile, issuer: AccountId) -> Result<CredentialFile, ChainError> {
+    pub async fn credential(
+        &self,
+        key: &KeyFile,
+        issuer: AccountId,
+    ) -> Result<CredentialFile, ChainError> {
         let issuer_key = self.issuer(&issuer).await?.key;
-        let Holder { backup, mut certificates, .. } = self.holder(&issuer, &key.account()).await?;
+        let Holder {
+            backup,
+            mut certificates,
+            ..
+        } = self.holder(&issuer, &key.account()).await?;
         certificates.retain(|certificate| certificate.week >= week_of(now_ms()));
         if certificates.is_empty() {
             return Err(ChainError::NotFound(
@@ -199,21 +238,33 @@ impl ChainClient {
     /// # Errors
     ///
     /// [`ChainError::Refused`] if the credential does not meet the purpose's terms this week.
-    pub async fn enrolment(&self, file: &CredentialFile, purpose: PurposeId) -> Result<Provable, ChainError> {
+    pub async fn enrolment(
+        &self,
+        file: &CredentialFile,
+        purpose: PurposeId,
+    ) -> Result<Provable, ChainError> {
         let terms = self.purpose(&purpose).await?.terms;
         let week = week_of(now_ms());
         let unfit = |why: &str| ChainError::Refused(format!("the credential {why}"));
         if (file.chain, file.issuer) != (self.network.genesis.id().0.0, terms.issuer) {
-            return Err(unfit(&format!("is not from {} on this chain", terms.issuer.address())));
+            return Err(unfit(&format!(
+                "is not from {} on this chain",
+                terms.issuer.address()
+            )));
         }
-        let certificate = file.certificates.iter().find(|certificate| certificate.week == week);
-        let certificate =
-            certificate.ok_or_else(|| unfit("is not for this week; run `wmall credential fetch` again"))?;
+        let certificate = file
+            .certificates
+            .iter()
+            .find(|certificate| certificate.week == week);
+        let certificate = certificate
+            .ok_or_else(|| unfit("is not for this week; run `wmall credential fetch` again"))?;
         let mut disclosed = vec![0];
         for (at, (required, value)) in terms.requires.iter().zip(&certificate.values).enumerate() {
             match required {
                 Some(required) if required != value => {
-                    return Err(unfit(&format!("has {value:?}, but {required:?} is required")));
+                    return Err(unfit(&format!(
+                        "has {value:?}, but {required:?} is required"
+                    )));
                 }
                 Some(_) => disclosed.push(at + 1),
                 None => {}
@@ -221,7 +272,9 @@ impl ChainClient {
         }
         let credential = file.credential(certificate);
         let context = purpose.context(&file.chain);
-        let (pseudonym, sample) = credential.show(&[0; 32], &context, &disclosed).map_err(refused)?;
+        let (pseudonym, sample) = credential
+            .show(&[0; 32], &context, &disclosed)
+            .map_err(refused)?;
         let issuer = file.issuer;
         let issuer_key = file.issuer_key.clone();
         let proof = vec![0; sample.len()];
@@ -235,7 +288,12 @@ impl ChainClient {
             proof,
         })
         .body();
-        let prover = Arc::new(move |binding: &_| Ok(credential.show(binding, &context, &disclosed)?.1));
-        Ok(Provable { body, cosigner: None, prover: Some(prover) })
+        let prover =
+            Arc::new(move |binding: &_| Ok(credential.show(binding, &context, &disclosed)?.1));
+        Ok(Provable {
+            body,
+            cosigner: None,
+            prover: Some(prover),
+        })
     }
 }

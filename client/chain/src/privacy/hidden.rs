@@ -79,11 +79,15 @@ fn seal(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
 
 /// Returns `None` unless `sealed` is for this reader, and is the commitment's true opening.
 fn open(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
-    let message =
-        key.lineage().find_map(|key| ReaderKey::of_account(&key).open_message(&info(commitment), sealed))?;
+    let message = key
+        .lineage()
+        .find_map(|key| ReaderKey::of_account(&key).open_message(&info(commitment), sealed))?;
     let (units, seed) = message.split_first_chunk()?;
-    Some(Opening { units: u64::from_le_bytes(*units), seed: seed.try_into().ok()? })
-        .filter(|opening| opening.commitment() == *commitment)
+    Some(Opening {
+        units: u64::from_le_bytes(*units),
+        seed: seed.try_into().ok()?,
+    })
+    .filter(|opening| opening.commitment() == *commitment)
 }
 
 /// Chooses the largest notes that cover `units`, and as many empty ones as fit. Returns them with the change.
@@ -97,7 +101,9 @@ fn choose(mut notes: Vec<OwnNote>, units: u64) -> Result<(Vec<OwnNote>, u64), Ch
         is_needed || note.units == 0
     });
     notes.truncate(MAX_INPUTS);
-    let covered = notes.iter().fold(0u64, |sum, note| sum.saturating_add(note.units));
+    let covered = notes
+        .iter()
+        .fold(0u64, |sum, note| sum.saturating_add(note.units));
     let change = covered.checked_sub(units).ok_or_else(|| {
         ChainError::Refused(match sum < units {
             true => "the hidden balance is too low; `wmall hidden balance` shows it".into(),
@@ -148,17 +154,25 @@ impl ChainClient {
             Payment::Unshield => (None, (0, units)),
         };
         let payee = wmall_chain_runtime::shielded::payee(&key.account(), recipient);
-        let is_same = first.content == wmall_chain_runtime::shielded::reference_content(asset, payee, public);
-        if is_same && payee.is_some() { self.paid_hidden(key, first, units).await } else { Some(is_same) }
+        let is_same =
+            first.content == wmall_chain_runtime::shielded::reference_content(asset, payee, public);
+        if is_same && payee.is_some() {
+            self.paid_hidden(key, first, units).await
+        } else {
+            Some(is_same)
+        }
     }
 
     /// Returns whether a hidden transfer of the key's account paid `units`, as one validator reports it. Returns `None`
     /// if the transaction is no longer served, or was made by release 0.2.0.
     async fn paid_hidden(&self, key: &KeyFile, first: &Referenced, units: u64) -> Option<bool> {
         let client = self.any_indexed(first.height).await.ok()?;
-        let view =
-            wmall_chain_api::ChainApiClient::transaction(&client, first.transaction.into()).await.ok()?;
-        let outputs = json!(view).pointer_mut("/decoded/transaction/action/move/outputs")?.take();
+        let view = wmall_chain_api::ChainApiClient::transaction(&client, first.transaction.into())
+            .await
+            .ok()?;
+        let outputs = json!(view)
+            .pointer_mut("/decoded/transaction/action/move/outputs")?
+            .take();
         let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
         let seed = open(key, &change.commitment, &change.for_owner)?.seed;
         let expected = seed_for_change(*seed.first_chunk()?, units);
@@ -187,22 +201,34 @@ impl ChainClient {
         let owner = key.account();
 
         let mut own = Vec::new();
-        let client = self.network.final_up_to(self.newest_final().await.unwrap_or(0)).await?;
+        let client = self
+            .network
+            .final_up_to(self.newest_final().await.unwrap_or(0))
+            .await?;
         let mut from = 0u64;
         for _ in 0..MAX_PAGES {
             let query = json!({ "notes": { "owner": owner, "from": from.to_string() } });
             let page: Vec<HiddenNote> = crate::tables::query_at(&client, "shielded", query).await?;
-            let Some(next) = page.last().and_then(|last| last.id.checked_add(1)) else { break };
+            let Some(next) = page.last().and_then(|last| last.id.checked_add(1)) else {
+                break;
+            };
             if !page.is_sorted_by(|one, other| one.id < other.id) || page[0].id < from {
-                return Err(ChainError::NotProven("the validator listed notes out of order".into()));
+                return Err(ChainError::NotProven(
+                    "the validator listed notes out of order".into(),
+                ));
             }
             from = next;
-            let opened = page
-                .into_iter()
-                .filter_map(|note| Some((open(key, &note.output.commitment, &note.output.for_owner)?, note)));
+            let opened = page.into_iter().filter_map(|note| {
+                Some((
+                    open(key, &note.output.commitment, &note.output.for_owner)?,
+                    note,
+                ))
+            });
             // Anyone can encrypt an opening, so only the state shows that a note exists.
             let prove = async |(Opening { units, seed }, note): (Opening, HiddenNote)| {
-                let stored = self.table_entry(&NOTES, &note_position(&owner, note.id)).await?;
+                let stored = self
+                    .table_entry(&NOTES, &note_position(&owner, note.id))
+                    .await?;
                 let is_own = stored.as_ref() == Some(&note) && note.output.owner == owner;
                 Ok::<_, ChainError>(is_own.then_some(OwnNote {
                     id: note.id,
@@ -213,7 +239,10 @@ impl ChainClient {
                 }))
             };
             let proofs: Vec<_> = opened.map(prove).collect();
-            let proven: Vec<_> = stream::iter(proofs).buffered(CONCURRENT_PROOFS).try_collect().await?;
+            let proven: Vec<_> = stream::iter(proofs)
+                .buffered(CONCURRENT_PROOFS)
+                .try_collect()
+                .await?;
             own.extend(proven.into_iter().flatten());
         }
         Ok(own)
@@ -238,7 +267,11 @@ impl ChainClient {
         let (inputs, change) = match payment {
             Payment::Shield => (Vec::new(), units),
             _ => choose(
-                self.notes(key).await?.into_iter().filter(|note| note.asset == asset).collect(),
+                self.notes(key)
+                    .await?
+                    .into_iter()
+                    .filter(|note| note.asset == asset)
+                    .collect(),
                 units,
             )?,
         };
@@ -256,28 +289,56 @@ impl ChainClient {
         let mut outputs = Vec::new();
         let change_seed = seed_for_change(random::bytes(), units);
         for (owner, units) in amounts {
-            let opening =
-                Opening { units, seed: if owner == sender { change_seed } else { random::bytes() } };
+            let opening = Opening {
+                units,
+                seed: if owner == sender {
+                    change_seed
+                } else {
+                    random::bytes()
+                },
+            };
             let registered = self.reader_of(&owner).await?;
-            let for_owner =
-                seal(if owner == sender { ReaderKey::of_account(key).id() } else { registered }, &opening)?;
-            let for_auditor = audit_key.map(|reader| seal(reader, &opening)).transpose()?.unwrap_or_default();
-            outputs.push(Output { owner, commitment: opening.commitment(), for_owner, for_auditor });
+            let for_owner = seal(
+                if owner == sender {
+                    ReaderKey::of_account(key).id()
+                } else {
+                    registered
+                },
+                &opening,
+            )?;
+            let for_auditor = audit_key
+                .map(|reader| seal(reader, &opening))
+                .transpose()?
+                .unwrap_or_default();
+            outputs.push(Output {
+                owner,
+                commitment: opening.commitment(),
+                for_owner,
+                for_auditor,
+            });
             openings.push(opening);
         }
-        let spent = Vec::from_iter(inputs.iter().map(|note| Opening { units: note.units, seed: note.seed }));
+        let spent = Vec::from_iter(inputs.iter().map(|note| Opening {
+            units: note.units,
+            seed: note.seed,
+        }));
         let action = Move {
             asset,
             spend: inputs.iter().map(|note| note.id).collect(),
             shield: if payment == Payment::Shield { units } else { 0 },
-            unshield: if payment == Payment::Unshield { units } else { 0 },
+            unshield: if payment == Payment::Unshield {
+                units
+            } else {
+                0
+            },
             offset: amount::offset(&spent, &openings),
             proof: vec![0; amount::proof_length(outputs.len())],
             outputs,
             auditor,
             reference,
         };
-        let prover = Arc::new(move |binding: &_| amount::prove(binding, &openings, random::bytes()));
+        let prover =
+            Arc::new(move |binding: &_| amount::prove(binding, &openings, random::bytes()));
         Ok(Provable {
             body: Act::Move(action).body(),
             cosigner: auditor.filter(|auditor| *auditor != sender),
@@ -293,27 +354,39 @@ mod tests {
     #[test]
     fn a_note_opens_only_for_its_reader_and_its_commitment() {
         let reader = KeyFile::generate().unwrap();
-        let opening = Opening { units: 7, seed: [1; 32] };
+        let opening = Opening {
+            units: 7,
+            seed: [1; 32],
+        };
         let sealed = seal(ReaderKey::of_account(&reader).id(), &opening).unwrap();
         let commitment = opening.commitment();
         assert_eq!(
             (sealed.len(), open(&reader, &commitment, &sealed)),
             (wmall_chain_runtime::shielded::SEALED_BYTES, Some(opening))
         );
-        assert_eq!(open(&KeyFile::generate().unwrap(), &commitment, &sealed), None);
-        let boast = ReaderKey::of_account(&reader)
-            .id()
-            .seal_message(&info(&commitment), &[&700u64.to_le_bytes()[..], &[1; 32]].concat());
+        assert_eq!(
+            open(&KeyFile::generate().unwrap(), &commitment, &sealed),
+            None
+        );
+        let boast = ReaderKey::of_account(&reader).id().seal_message(
+            &info(&commitment),
+            &[&700u64.to_le_bytes()[..], &[1; 32]].concat(),
+        );
         assert_eq!(open(&reader, &commitment, &boast.unwrap()), None);
     }
 
     #[test]
     fn the_largest_notes_are_spent_and_empty_ones_are_swept() {
-        let note =
-            |units| OwnNote { id: 0, asset: AssetId(0), from: AccountId([0; 32]), units, seed: [0; 32] };
+        let note = |units| OwnNote {
+            id: 0,
+            asset: AssetId(0),
+            from: AccountId([0; 32]),
+            units,
+            seed: [0; 32],
+        };
         let chosen = |all: &[u64], units| {
-            let (notes, change) =
-                choose(all.iter().copied().map(note).collect(), units).map_err(|why| why.to_string())?;
+            let (notes, change) = choose(all.iter().copied().map(note).collect(), units)
+                .map_err(|why| why.to_string())?;
             Ok::<_, String>((Vec::from_iter(notes.iter().map(|note| note.units)), change))
         };
         assert_eq!(chosen(&[1, 0, 5, 3], 7), Ok((vec![5, 3, 0], 1)));

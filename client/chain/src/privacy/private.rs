@@ -16,7 +16,9 @@ use wmall_chain_runtime::private::{
     COLLECTIONS, Collection, PrivateRecord, RECORDS, commitment, record_position,
 };
 use wmall_client_light::ChainError;
-use wmall_client_store::{Client, ClientError, Download, FileKey, PutOptions, ReaderId, ReaderKey, Source};
+use wmall_client_store::{
+    Client, ClientError, Download, FileKey, PutOptions, ReaderId, ReaderKey, Source,
+};
 use wmall_ledger::{AccountId, Genesis};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::rpc::Condition;
@@ -114,11 +116,14 @@ impl Disclosure {
     /// # Errors
     ///
     /// [`ChainError::NotProven`] if the file is malformed or altered, or is for another chain.
-    pub fn verify<'a>(file: &'a [u8], genesis: &Genesis) -> Result<(PrivateRecord, &'a [u8]), ChainError> {
+    pub fn verify<'a>(
+        file: &'a [u8],
+        genesis: &Genesis,
+    ) -> Result<(PrivateRecord, &'a [u8]), ChainError> {
         let invalid = |why: &str| ChainError::NotProven(why.into());
         let parts = file.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk);
-        let parts =
-            parts.and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+        let parts = parts
+            .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         let (head, content) = parts.ok_or_else(|| invalid("this is not a disclosure file"))?;
         // A record of a predecessor is followed by that chain's id.
         let (Self { salt, proof }, origin) = wmall_ledger::decode(head)
@@ -126,10 +131,19 @@ impl Disclosure {
         let proven = verify_proof_file(&proof, genesis)?
             .pop()
             .filter(|proven| matches!(proven.claim, Claim::PrivateRecord { .. }));
-        let record = proven.and_then(|proven| serde_json::from_value::<PrivateRecord>(proven.value).ok());
+        let record =
+            proven.and_then(|proven| serde_json::from_value::<PrivateRecord>(proven.value).ok());
         let record = record.ok_or_else(|| invalid("the proof shows no private record"))?;
-        if commitment(&origin, (&record.collection, &record.author), &salt, content) != record.id {
-            return Err(invalid("the content does not match the commitment on the chain"));
+        if commitment(
+            &origin,
+            (&record.collection, &record.author),
+            &salt,
+            content,
+        ) != record.id
+        {
+            return Err(invalid(
+                "the content does not match the commitment on the chain",
+            ));
         }
         Ok((record, content))
     }
@@ -155,9 +169,13 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if there is none.
     pub async fn collection(&self, name: &str) -> Result<Collection, ChainError> {
         let none = || {
-            ChainError::NotFound(format!("there is no collection {name:?}; `wmall private create` makes one"))
+            ChainError::NotFound(format!(
+                "there is no collection {name:?}; `wmall private create` makes one"
+            ))
         };
-        self.latest_entry(&COLLECTIONS, &name.into()).await?.ok_or_else(none)
+        self.latest_entry(&COLLECTIONS, &name.into())
+            .await?
+            .ok_or_else(none)
     }
 
     /// Returns the next page of a collection's records after an id, as one validator reports it. An empty page is the end.
@@ -170,7 +188,8 @@ impl ChainClient {
         collection: &Collection,
         after: Option<[u8; 32]>,
     ) -> Result<Vec<PrivateRecord>, ChainError> {
-        let query = json!({ "records": { "collection": collection.number, "after": after.map(Hex) } });
+        let query =
+            json!({ "records": { "collection": collection.number, "after": after.map(Hex) } });
         let mut page: Vec<PrivateRecord> = self.query_as("private", query).await?;
         page.retain(|record| Some(record.id) > after);
         Ok(page)
@@ -242,12 +261,19 @@ impl<'a> PrivateRecords<'a> {
             }
         }
         let wraps = self.store.supports_attributes().await?;
-        let is_immutable =
-            match self.store.manifest(&Source::Object(self.bucket.clone(), self.named(IMMUTABLE)?)).await {
-                Err(missing) if missing.code() == ErrorCode::NotFound => false,
-                found => found.map(|_| wraps)?,
-            };
-        Ok(Audience { direct: if is_immutable { 1 } else { readers.len() }, readers, wraps })
+        let is_immutable = match self
+            .store
+            .manifest(&Source::Object(self.bucket.clone(), self.named(IMMUTABLE)?))
+            .await
+        {
+            Err(missing) if missing.code() == ErrorCode::NotFound => false,
+            found => found.map(|_| wraps)?,
+        };
+        Ok(Audience {
+            direct: if is_immutable { 1 } else { readers.len() },
+            readers,
+            wraps,
+        })
     }
 
     async fn write(
@@ -263,10 +289,20 @@ impl<'a> PrivateRecords<'a> {
             ..PutOptions::default()
         };
         if !audience.wraps {
-            return Ok(self.store.put(&mut &file.stored[..], &options).await.map(drop)?);
+            return Ok(self
+                .store
+                .put(&mut &file.stored[..], &options)
+                .await
+                .map(drop)?);
         }
-        let wrapped = file.key.wrap(&audience.readers).map_err(ClientError::from)?;
-        let attributes = Attributes { etag: String::new(), headers: vec![(WRAPPED_KEY.into(), wrapped)] };
+        let wrapped = file
+            .key
+            .wrap(&audience.readers)
+            .map_err(ClientError::from)?;
+        let attributes = Attributes {
+            etag: String::new(),
+            headers: vec![(WRAPPED_KEY.into(), wrapped)],
+        };
         let mut writer = self.store.writer(options).await?;
         writer.write(&file.stored).await?;
         Ok(writer.finish(Purpose::Object, attributes).await.map(drop)?)
@@ -287,18 +323,36 @@ impl<'a> PrivateRecords<'a> {
             ));
         }
         let salt = wmall_base::random::bytes();
-        let id =
-            commitment(&self.chain.genesis().id().0.0, (&self.name, &self.key.account()), &salt, content);
+        let id = commitment(
+            &self.chain.genesis().id().0.0,
+            (&self.name, &self.key.account()),
+            &salt,
+            content,
+        );
         let audience = self.audience().await?;
-        self.write(&id, &audience, &audience.encrypt(&[&salt, content].concat())?, Condition::Absent)
-            .await
-            .map(|()| id)
+        self.write(
+            &id,
+            &audience,
+            &audience.encrypt(&[&salt, content].concat())?,
+            Condition::Absent,
+        )
+        .await
+        .map(|()| id)
     }
 
     /// Returns a record, proven.
     async fn record(&self, id: &[u8; 32]) -> Result<PrivateRecord, PrivateError> {
-        let record = self.chain.latest_entry(&RECORDS, &record_position(self.collection.number, id)).await?;
-        let none = || ChainError::NotFound(format!("collection {:?} has no record {}", self.name, Hex(*id)));
+        let record = self
+            .chain
+            .latest_entry(&RECORDS, &record_position(self.collection.number, id))
+            .await?;
+        let none = || {
+            ChainError::NotFound(format!(
+                "collection {:?} has no record {}",
+                self.name,
+                Hex(*id)
+            ))
+        };
         Ok(record.filter(|record| record.id == *id).ok_or_else(none)?)
     }
 
@@ -311,25 +365,47 @@ impl<'a> PrivateRecords<'a> {
                 "only its commitment remains",
             ));
         }
-        let (download, attributes) = self.store.get_with_attributes(&self.bucket, &self.object(id)?).await?;
-        let opened = self.decrypt(download, attributes.header(WRAPPED_KEY)).await?;
-        if self.origin(id, &record.author, &opened.plain).is_some() { Ok(opened) } else { Err(altered()) }
+        let (download, attributes) = self
+            .store
+            .get_with_attributes(&self.bucket, &self.object(id)?)
+            .await?;
+        let opened = self
+            .decrypt(download, attributes.header(WRAPPED_KEY))
+            .await?;
+        if self.origin(id, &record.author, &opened.plain).is_some() {
+            Ok(opened)
+        } else {
+            Err(altered())
+        }
     }
 
     /// Returns the id of each chain, with the commitment that a salt and its content have there.
-    fn commitments(&self, author: &AccountId, plain: &[u8]) -> impl Iterator<Item = ([u8; 32], [u8; 32])> {
+    fn commitments(
+        &self,
+        author: &AccountId,
+        plain: &[u8],
+    ) -> impl Iterator<Item = ([u8; 32], [u8; 32])> {
         self.chains.iter().filter_map(move |chain| {
             let (salt, content) = plain.split_first_chunk()?;
-            Some((*chain, commitment(chain, (&self.name, author), salt, content)))
+            Some((
+                *chain,
+                commitment(chain, (&self.name, author), salt, content),
+            ))
         })
     }
 
     /// Returns the id of the chain on which a record was made.
     fn origin(&self, id: &[u8; 32], author: &AccountId, plain: &[u8]) -> Option<[u8; 32]> {
-        self.commitments(author, plain).find(|(_, found)| found == id).map(|(chain, _)| chain)
+        self.commitments(author, plain)
+            .find(|(_, found)| found == id)
+            .map(|(chain, _)| chain)
     }
 
-    async fn decrypt(&self, download: Download, wrapped: Option<&[u8]>) -> Result<Opened, PrivateError> {
+    async fn decrypt(
+        &self,
+        download: Download,
+        wrapped: Option<&[u8]>,
+    ) -> Result<Opened, PrivateError> {
         if download.length() > MAX_PRIVATE_BYTES + MAX_OVERHEAD {
             return Err(altered());
         }
@@ -339,14 +415,22 @@ impl<'a> PrivateRecords<'a> {
         let open = |reader: ReaderKey| {
             FileKey::of(&stored, &reader).or_else(|| FileKey::from_wrapped(wrapped?, &reader))
         };
-        let key = self.key.lineage().find_map(|key| open(ReaderKey::of_account(&key))).ok_or_else(|| {
-            error(
-                ErrorCode::Denied,
-                "the record is not encrypted to this account",
-                "the collection's owner must run `wmall private grant` for it",
-            )
-        })?;
-        Ok(Opened { id, plain: key.decrypt(&stored).ok_or_else(altered)?, file: RecordFile { stored, key } })
+        let key = self
+            .key
+            .lineage()
+            .find_map(|key| open(ReaderKey::of_account(&key)))
+            .ok_or_else(|| {
+                error(
+                    ErrorCode::Denied,
+                    "the record is not encrypted to this account",
+                    "the collection's owner must run `wmall private grant` for it",
+                )
+            })?;
+        Ok(Opened {
+            id,
+            plain: key.decrypt(&stored).ok_or_else(altered)?,
+            file: RecordFile { stored, key },
+        })
     }
 
     /// Returns a record's content, checked against its commitment.
@@ -367,12 +451,29 @@ impl<'a> PrivateRecords<'a> {
         let plain = self.read_file(id).await?.plain;
         let proof = self
             .chain
-            .proof_file(&[Claim::PrivateRecord { collection: self.collection.number, id: *id }])
+            .proof_file(&[Claim::PrivateRecord {
+                collection: self.collection.number,
+                id: *id,
+            }])
             .await?;
-        let mut head = wmall_ledger::encode(&Disclosure { salt: std::array::from_fn(|at| plain[at]), proof });
+        let mut head = wmall_ledger::encode(&Disclosure {
+            salt: std::array::from_fn(|at| plain[at]),
+            proof,
+        });
         let origin = self.origin(id, &self.record(id).await?.author, &plain);
-        head.extend(origin.filter(|origin| *origin != self.chain.genesis().id().0.0).into_iter().flatten());
-        let file = [MAGIC, &(head.len() as u32).to_le_bytes(), &head, &plain[32..]].concat();
+        head.extend(
+            origin
+                .filter(|origin| *origin != self.chain.genesis().id().0.0)
+                .into_iter()
+                .flatten(),
+        );
+        let file = [
+            MAGIC,
+            &(head.len() as u32).to_le_bytes(),
+            &head,
+            &plain[32..],
+        ]
+        .concat();
         Disclosure::verify(&file, self.chain.genesis())?;
         Ok(file)
     }
@@ -382,7 +483,10 @@ impl<'a> PrivateRecords<'a> {
     /// # Errors
     ///
     /// As [`Self::regrant`].
-    pub async fn reencrypt(&self, failed: impl FnMut([u8; 32], PrivateError)) -> Result<u64, PrivateError> {
+    pub async fn reencrypt(
+        &self,
+        failed: impl FnMut([u8; 32], PrivateError),
+    ) -> Result<u64, PrivateError> {
         self.regrant(Regrant::Removed, failed).await
     }
 
@@ -398,12 +502,22 @@ impl<'a> PrivateRecords<'a> {
         let is_kept = audience.wraps
             && match why {
                 Regrant::Added => true,
-                Regrant::Removed => audience.direct == 1 && FileKey::direct_readers(&opened.file.stored) == 1,
+                Regrant::Removed => {
+                    audience.direct == 1 && FileKey::direct_readers(&opened.file.stored) == 1
+                }
                 Regrant::Rewrite => false,
             };
-        let file = if is_kept { opened.file } else { audience.encrypt(&opened.plain)? };
+        let file = if is_kept {
+            opened.file
+        } else {
+            audience.encrypt(&opened.plain)?
+        };
         self.write(id, audience, &file, condition).await?;
-        if why == Regrant::Removed { self.purge_versions(&self.object(id)?).await } else { Ok(()) }
+        if why == Regrant::Removed {
+            self.purge_versions(&self.object(id)?).await
+        } else {
+            Ok(())
+        }
     }
 
     /// Gives the keys of all records to exactly the current members. Returns how many records there were, and passes
@@ -425,9 +539,12 @@ impl<'a> PrivateRecords<'a> {
         let mut count = 0;
         loop {
             let page = self.chain.private_records(&self.collection, after).await?;
-            let Some(last) = page.last() else { return Ok(count) };
+            let Some(last) = page.last() else {
+                return Ok(count);
+            };
             after = Some(last.id);
-            for PrivateRecord { id, .. } in page.iter().filter(|record| record.purged_ms.is_none()) {
+            for PrivateRecord { id, .. } in page.iter().filter(|record| record.purged_ms.is_none())
+            {
                 // The condition keeps a record that is purged meanwhile from coming back.
                 let again = async {
                     let opened = self.read_file(id).await?;
@@ -457,18 +574,31 @@ impl<'a> PrivateRecords<'a> {
     }
 
     async fn remove(&self, name: &ObjectName) -> Result<(), PrivateError> {
-        match self.store.remove(self.bucket.clone(), name.clone(), Condition::None, false).await {
+        match self
+            .store
+            .remove(self.bucket.clone(), name.clone(), Condition::None, false)
+            .await
+        {
             Err(missing) if missing.code() == ErrorCode::NotFound => Ok(()),
             removed => Ok(removed?),
         }
     }
 
     async fn purge_versions(&self, name: &ObjectName) -> Result<(), PrivateError> {
-        let Err(error) = self.store.purge_versions(&self.bucket, name).await else { return Ok(()) };
+        let Err(error) = self.store.purge_versions(&self.bucket, name).await else {
+            return Ok(());
+        };
         // Without an undelete period or versioning, the versions expire by themselves within seconds.
         let expires = error.code() == ErrorCode::Denied
-            && self.store.bucket(self.bucket.clone()).await?.rules.undelete_ms == 0
-            && self.store.versioning(self.bucket.clone()).await? == wmall_proto::versions::Versioning::Off;
+            && self
+                .store
+                .bucket(self.bucket.clone())
+                .await?
+                .rules
+                .undelete_ms
+                == 0
+            && self.store.versioning(self.bucket.clone()).await?
+                == wmall_proto::versions::Versioning::Off;
         if expires { Ok(()) } else { Err(error.into()) }
     }
 }

@@ -167,7 +167,10 @@ const EXAMPLES: &[&str] = &[
 
 /// Returns the words of an example from the subcommand onwards, skipping a leading `--config FILE`.
 fn command_words(example: &str) -> impl Iterator<Item = &str> {
-    let words = example.split(' ').skip_while(|word| *word != "wmall").skip(1);
+    let words = example
+        .split(' ')
+        .skip_while(|word| *word != "wmall")
+        .skip(1);
     let mut is_value = false;
     words.skip_while(move |word| {
         let skip = is_value || *word == "--config";
@@ -179,8 +182,10 @@ fn command_words(example: &str) -> impl Iterator<Item = &str> {
 /// Adds an example to the help of every leaf command. This runs at every start, so each command passes only its own
 /// examples on to its subcommands.
 pub(super) fn with_examples(root: clap::Command) -> clap::Command {
-    let all =
-        Vec::from_iter(EXAMPLES.iter().map(|text| Example { text, words: command_words(text).collect() }));
+    let all = Vec::from_iter(EXAMPLES.iter().map(|text| Example {
+        text,
+        words: command_words(text).collect(),
+    }));
     add_examples(root, 0, &Vec::from_iter(&all))
 }
 
@@ -191,7 +196,9 @@ struct Example {
 
 fn add_examples(command: clap::Command, depth: usize, examples: &[&Example]) -> clap::Command {
     let declared = command.get_after_help().map(ToString::to_string);
-    let example = declared.as_deref().or(examples.first().map(|example| example.text));
+    let example = declared
+        .as_deref()
+        .or(examples.first().map(|example| example.text));
     let command = match example.filter(|_| depth > 0 && !command.is_subcommand_required_set()) {
         Some(example) => command.after_help(format!("Example:\n  {example}")),
         None => command,
@@ -243,7 +250,11 @@ mod tests {
             secret: [0; 32],
             role: Role::Client,
             name: None,
-            metadata: vec![JoinAddress { name: "m".parse().unwrap(), address: address(), join: address() }],
+            metadata: vec![JoinAddress {
+                name: "m".parse().unwrap(),
+                address: address(),
+                join: address(),
+            }],
         };
         token.to_string()
     }
@@ -263,20 +274,34 @@ mod tests {
             word => word.to_string(),
         };
         let (before, command) = line.split_once("wmall ").unwrap();
-        let command = command.split(" > ").next().unwrap().split(" # ").next().unwrap();
+        let command = command
+            .split(" > ")
+            .next()
+            .unwrap()
+            .split(" # ")
+            .next()
+            .unwrap();
         let mut words: Vec<String> = command.split_whitespace().map(value).collect();
         // The token comes from the environment, set on this line or an earlier one.
-        let joins = words.iter().any(|word| word == "init") && words.iter().any(|word| word == "--dir");
+        let joins =
+            words.iter().any(|word| word == "init") && words.iter().any(|word| word == "--dir");
         if before.contains("WMALL_TOKEN") || (joins && command.contains("-node init")) {
             words.extend(["--join".into(), token.clone()]);
         }
         // The key may come from the environment too, through `export WMALL_KEY=…`.
         words.insert(0, "wmall".into());
-        let found = COMMAND.clone().try_get_matches_from(&words).or_else(|error| {
-            let lacks_key = error.kind() == clap::error::ErrorKind::MissingRequiredArgument;
-            words.extend(["--key".into(), "k".into()]);
-            if lacks_key { COMMAND.clone().try_get_matches_from(words) } else { Err(error) }
-        });
+        let found = COMMAND
+            .clone()
+            .try_get_matches_from(&words)
+            .or_else(|error| {
+                let lacks_key = error.kind() == clap::error::ErrorKind::MissingRequiredArgument;
+                words.extend(["--key".into(), "k".into()]);
+                if lacks_key {
+                    COMMAND.clone().try_get_matches_from(words)
+                } else {
+                    Err(error)
+                }
+            });
         let parsed = found.and_then(|found| Args::from_arg_matches(&found));
         assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
     }
@@ -286,14 +311,22 @@ mod tests {
     fn assert_words_are_known(line: &str) {
         let mut command = &*BUILT;
         let mut is_value = false;
-        for word in line.split_whitespace().take_while(|word| !word.contains('|')) {
+        for word in line
+            .split_whitespace()
+            .take_while(|word| !word.contains('|'))
+        {
             if let Some(long) = word.strip_prefix("--") {
                 assert!(
-                    command.get_arguments().any(|known| known.get_long() == Some(long)),
+                    command
+                        .get_arguments()
+                        .any(|known| known.get_long() == Some(long)),
                     "{line}: {word}"
                 );
-            } else if !is_value && command.has_subcommands() && word.starts_with(char::is_lowercase) {
-                command = command.find_subcommand(word).unwrap_or_else(|| panic!("{line}: {word}"));
+            } else if !is_value && command.has_subcommands() && word.starts_with(char::is_lowercase)
+            {
+                command = command
+                    .find_subcommand(word)
+                    .unwrap_or_else(|| panic!("{line}: {word}"));
             }
             is_value = word.starts_with('-') || word == "ROLE";
         }
@@ -306,8 +339,11 @@ mod tests {
             let whole = block.replace("\\\n", " ");
             whole.lines().map(String::from).collect::<Vec<_>>()
         });
-        let commands = lines.flat_map(|line| line.split(" && ").map(String::from).collect::<Vec<_>>());
-        commands.filter(|line| line.trim().starts_with("wmall ")).collect()
+        let commands =
+            lines.flat_map(|line| line.split(" && ").map(String::from).collect::<Vec<_>>());
+        commands
+            .filter(|line| line.trim().starts_with("wmall "))
+            .collect()
     }
 
     #[test]
@@ -321,9 +357,13 @@ mod tests {
                     continue;
                 }
                 let text = std::fs::read_to_string(&path).unwrap();
-                let in_sentences = text.split('`').filter_map(|span| span.strip_prefix("wmall "));
+                let in_sentences = text
+                    .split('`')
+                    .filter_map(|span| span.strip_prefix("wmall "));
                 // formats.md is skipped: its file headers and hash contexts also start with "wmall ".
-                in_sentences.filter(|_| !path.ends_with("formats.md")).for_each(assert_words_are_known);
+                in_sentences
+                    .filter(|_| !path.ends_with("formats.md"))
+                    .for_each(assert_words_are_known);
                 let commands = commands_in(&text);
                 commands.iter().for_each(|line| assert_parses(line));
                 count += commands.len();
@@ -336,8 +376,13 @@ mod tests {
     fn each_command_has_an_example_that_parses() {
         EXAMPLES.iter().for_each(|example| assert_parses(example));
         for leaf in leaves(&COMMAND, "") {
-            let command = leaf.split(' ').fold(&*COMMAND, |outer, name| outer.find_subcommand(name).unwrap());
-            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let command = leaf.split(' ').fold(&*COMMAND, |outer, name| {
+                outer.find_subcommand(name).unwrap()
+            });
+            let help = command
+                .get_after_help()
+                .map(ToString::to_string)
+                .unwrap_or_default();
             assert!(help.contains(&format!(" {leaf}")), "{leaf} has no example");
             assert_parses(help.lines().nth(1).unwrap());
         }

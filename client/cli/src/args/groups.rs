@@ -59,12 +59,29 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "For privacy",
-        commands: &["seal", "channel", "bridge", "private", "credential", "hidden"],
+        commands: &[
+            "seal",
+            "channel",
+            "bridge",
+            "private",
+            "credential",
+            "hidden",
+        ],
         example: "wmall private put invoices invoice.pdf --key shop.key",
     },
     Group {
         title: "For ops teams",
-        commands: &["status", "health", "capacity", "top", "dashboard", "events", "job", "audit", "support"],
+        commands: &[
+            "status",
+            "health",
+            "capacity",
+            "top",
+            "dashboard",
+            "events",
+            "job",
+            "audit",
+            "support",
+        ],
         example: "wmall health",
     },
     Group {
@@ -100,15 +117,27 @@ const GROUPS: &[Group] = &[
 pub(super) fn with_grouped_help(root: Command) -> Command {
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
-    for Group { title, commands, example } in GROUPS {
+    for Group {
+        title,
+        commands,
+        example,
+    } in GROUPS
+    {
         text += &format!("{heading}{title}:{heading:#}\n");
         for name in *commands {
-            let about = root.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
+            let about = root
+                .find_subcommand(name)
+                .and_then(Command::get_about)
+                .map(ToString::to_string);
             // Show only the first clause, so that it fits on one line. The command's own help has the rest.
-            let summary =
-                about.as_deref().and_then(|about| about.split(['.', ';']).next()).unwrap_or_default();
-            let summary =
-                summary.split_once(": ").filter(|_| summary.len() > 62).map_or(summary, |(head, _)| head);
+            let summary = about
+                .as_deref()
+                .and_then(|about| about.split(['.', ';']).next())
+                .unwrap_or_default();
+            let summary = summary
+                .split_once(": ")
+                .filter(|_| summary.len() > 62)
+                .map_or(summary, |(head, _)| head);
             text += &format!("  {name:<15}{summary}\n");
         }
         text += &format!("  Example: {example}\n\n");
@@ -124,9 +153,16 @@ pub(super) fn with_short_help(root: Command) -> Command {
     const PER_LINE: usize = 9;
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
-    for Group { title, commands, .. } in GROUPS {
+    for Group {
+        title, commands, ..
+    } in GROUPS
+    {
         text += &format!("{heading}{title}:{heading:#}\n");
-        text.extend(commands.chunks(PER_LINE).map(|names| format!("  {}\n", names.join(" "))));
+        text.extend(
+            commands
+                .chunks(PER_LINE)
+                .map(|names| format!("  {}\n", names.join(" "))),
+        );
     }
     root.help_template(format!("{{usage-heading}} {{usage}}\n\n{text}\n`wmall --help` describes these and the options; `wmall help COMMAND`, just one."))
 }
@@ -137,14 +173,23 @@ mod tests {
 
     #[test]
     fn short_help_fits_one_screen() {
-        let help = with_short_help(crate::args::command()).render_help().to_string();
-        assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80), "{help}");
+        let help = with_short_help(crate::args::command())
+            .render_help()
+            .to_string();
+        assert!(
+            help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80),
+            "{help}"
+        );
     }
 
     #[test]
     fn every_command_is_in_one_group() {
         let mut root = crate::args::command();
-        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|group| group.commands).copied().collect();
+        let mut grouped: Vec<&str> = GROUPS
+            .iter()
+            .flat_map(|group| group.commands)
+            .copied()
+            .collect();
         let mut all: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
         grouped.sort_unstable();
         all.sort_unstable();
@@ -155,6 +200,12 @@ mod tests {
                 .unwrap();
         }
         let help = root.render_help().to_string();
-        assert!(help.split_once("Global options:").unwrap().1.contains("--config"), "{help}");
+        assert!(
+            help.split_once("Global options:")
+                .unwrap()
+                .1
+                .contains("--config"),
+            "{help}"
+        );
     }
 }

@@ -67,13 +67,22 @@ use crate::cmd::web::{ExplorerCommand, WalletCommand};
 use crate::exit::Failure;
 use crate::format::Format;
 
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("WMALL_BUILD_COMMIT"), ")");
+const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (",
+    env!("WMALL_BUILD_COMMIT"),
+    ")"
+);
 const GLOBAL: &str = "Global options";
 
 /// Parses this process's command line. Exits the process if it is invalid or asks for help.
 pub(crate) fn parse() -> Args {
     let wants_all = std::env::args_os().any(|word| word == "--help" || word == "help");
-    let mut command = if wants_all { command() } else { groups::with_short_help(command()) };
+    let mut command = if wants_all {
+        command()
+    } else {
+        groups::with_short_help(command())
+    };
     let found = command.try_get_matches_from_mut(std::env::args_os());
     let args = found.and_then(|found| Args::from_arg_matches(&found));
     args.unwrap_or_else(|error| refuse(&error.format(&mut command)))
@@ -81,14 +90,24 @@ pub(crate) fn parse() -> Args {
 
 /// Prints the help, or a usage error in the requested output format, and exits.
 fn refuse(error: &clap::Error) -> ! {
-    let words = Vec::from_iter(std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    let words = Vec::from_iter(
+        std::env::args_os()
+            .skip(1)
+            .map(|word| word.to_string_lossy().into_owned()),
+    );
     let format = wanted_format(words.iter().cloned());
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
         && let Some(hint) = suggest::for_unknown(&command(), &words, unknown)
     {
-        let hint = if format == Format::Table { hint.replace('\n', "\n       ") } else { hint };
-        let _ = Failure::usage(format!("unrecognized subcommand '{unknown}'")).hint(hint).report(format);
+        let hint = if format == Format::Table {
+            hint.replace('\n', "\n       ")
+        } else {
+            hint
+        };
+        let _ = Failure::usage(format!("unrecognized subcommand '{unknown}'"))
+            .hint(hint)
+            .report(format);
         std::process::exit(error.exit_code())
     }
     if !error.use_stderr() || format == Format::Table {
@@ -98,11 +117,16 @@ fn refuse(error: &clap::Error) -> ! {
     let reason = match error.kind() {
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command was given".into(),
         _ => Vec::from_iter(
-            text.trim_start_matches("error: ").lines().map(str::trim).take_while(|line| !line.is_empty()),
+            text.trim_start_matches("error: ")
+                .lines()
+                .map(str::trim)
+                .take_while(|line| !line.is_empty()),
         )
         .join(" "),
     };
-    let _ = Failure::usage(reason).hint("`--help` lists the commands and options").report(format);
+    let _ = Failure::usage(reason)
+        .hint("`--help` lists the commands and options")
+        .report(format);
     std::process::exit(error.exit_code())
 }
 
@@ -111,7 +135,10 @@ fn wanted_format(words: impl Iterator<Item = String>) -> Format {
     let words: Vec<String> = words.collect();
     let value = |(at, word): (usize, &String)| match word.as_str() {
         "-o" | "--output" => words.get(at + 1).cloned(),
-        word => word.strip_prefix("--output=").or_else(|| word.strip_prefix("-o")).map(String::from),
+        word => word
+            .strip_prefix("--output=")
+            .or_else(|| word.strip_prefix("-o"))
+            .map(String::from),
     };
     let value = words.iter().enumerate().find_map(value).unwrap_or_default();
     Format::from_str(value.trim_start_matches('='), true).unwrap_or_default()
@@ -126,11 +153,17 @@ pub(crate) fn command() -> clap::Command {
 /// may.
 fn with_hyphen_values(command: clap::Command) -> clap::Command {
     let any_value = |arg: clap::Arg| {
-        let has_value =
-            arg.get_action().takes_values() && arg.get_num_args().is_none_or(|n| n.min_values() > 0);
-        if has_value && !arg.is_positional() { arg.allow_hyphen_values(true) } else { arg }
+        let has_value = arg.get_action().takes_values()
+            && arg.get_num_args().is_none_or(|n| n.min_values() > 0);
+        if has_value && !arg.is_positional() {
+            arg.allow_hyphen_values(true)
+        } else {
+            arg
+        }
     };
-    command.mut_args(any_value).mut_subcommands(with_hyphen_values)
+    command
+        .mut_args(any_value)
+        .mut_subcommands(with_hyphen_values)
 }
 
 /// A replicated, content-addressed storage cluster and a BFT ledger that archives its blocks in it.
@@ -425,23 +458,36 @@ mod tests {
             ("--output=yaml nonsense", Format::Yaml),
             ("-ojsonl nonsense", Format::Jsonl),
         ] {
-            assert_eq!(wanted_format(line.split(' ').map(String::from)), format, "{line}");
+            assert_eq!(
+                wanted_format(line.split(' ').map(String::from)),
+                format,
+                "{line}"
+            );
         }
     }
 
     #[test]
     fn option_values_may_start_with_a_hyphen() {
         for name in ["--help", "-q", "--", "-", "--after"] {
-            let Ok(Command::Ls(ls)) = parsed(&["wmall", "ls", "b", "--after", name, "--limit", "5"]) else {
+            let Ok(Command::Ls(ls)) =
+                parsed(&["wmall", "ls", "b", "--after", name, "--limit", "5"])
+            else {
                 panic!("{name}");
             };
             assert_eq!((ls.after.unwrap().as_str(), ls.limit), (name, Some(5)));
         }
-        let Ok(Command::Get(get)) = parsed(&["wmall", "get", "b/n", "-O", "-out", "--range", "0-9"]) else {
+        let Ok(Command::Get(get)) =
+            parsed(&["wmall", "get", "b/n", "-O", "-out", "--range", "0-9"])
+        else {
             panic!("-O");
         };
-        assert_eq!((get.out, get.range), (Some("-out".into()), Some((0, Some(9)))));
-        let Ok(Command::Put(put)) = parsed(&["wmall", "put", "--", "-file"]) else { panic!("put") };
+        assert_eq!(
+            (get.out, get.range),
+            (Some("-out".into()), Some((0, Some(9))))
+        );
+        let Ok(Command::Put(put)) = parsed(&["wmall", "put", "--", "-file"]) else {
+            panic!("put")
+        };
         assert_eq!(put.file, PathBuf::from("-file"));
         // An optional value must not consume a word that looks like an option.
         let Ok(Command::Node(NodeCommand::Drain { args, .. })) =
@@ -450,7 +496,10 @@ mod tests {
             panic!("drain");
         };
         assert!(args.consent.yes && args.wait.is_some());
-        assert!(parsed(&["wmall", "ls", "b", "--after"]).is_err(), "nothing follows");
+        assert!(
+            parsed(&["wmall", "ls", "b", "--after"]).is_err(),
+            "nothing follows"
+        );
         assert!(parsed(&["wmall", "ls", "b", "--nonsense"]).is_err());
     }
 }

@@ -22,11 +22,16 @@ const MAX_SUGGESTIONS: usize = 5;
 /// Returns every visible command below `parent`, with its words.
 pub(crate) fn all_commands(parent: &Command) -> Vec<(String, &Command)> {
     let mut all = Vec::new();
-    for command in parent.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help") {
+    for command in parent
+        .get_subcommands()
+        .filter(|one| !one.is_hide_set() && one.get_name() != "help")
+    {
         let name = command.get_name();
         all.push((name.into(), command));
         all.extend(
-            all_commands(command).into_iter().map(|(words, found)| (format!("{name} {words}"), found)),
+            all_commands(command)
+                .into_iter()
+                .map(|(words, found)| (format!("{name} {words}"), found)),
         );
     }
     all
@@ -43,15 +48,31 @@ pub(super) fn for_unknown(root: &Command, line: &[String], unknown: &str) -> Opt
         }
     }
     typed += unknown;
-    let synonyms = SYNONYMS.iter().filter(|(tried, _)| *tried == typed).flat_map(|(_, commands)| *commands);
+    let synonyms = SYNONYMS
+        .iter()
+        .filter(|(tried, _)| *tried == typed)
+        .flat_map(|(_, commands)| *commands);
     let all = all_commands(root);
-    let elsewhere =
-        all.iter().map(|(words, _)| words.as_str()).filter(|words| words.ends_with(&format!(" {typed}")));
+    let elsewhere = all
+        .iter()
+        .map(|(words, _)| words.as_str())
+        .filter(|words| words.ends_with(&format!(" {typed}")));
     let describe = |words| {
-        let about = all.iter().find(|(known, _)| known == words)?.1.get_about()?.to_string();
+        let about = all
+            .iter()
+            .find(|(known, _)| known == words)?
+            .1
+            .get_about()?
+            .to_string();
         Some(format!("`wmall {words}`: {}", about.split(". ").next()?))
     };
-    let lines = Vec::from_iter(synonyms.copied().chain(elsewhere).filter_map(describe).take(MAX_SUGGESTIONS));
+    let lines = Vec::from_iter(
+        synonyms
+            .copied()
+            .chain(elsewhere)
+            .filter_map(describe)
+            .take(MAX_SUGGESTIONS),
+    );
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
@@ -63,16 +84,24 @@ mod tests {
     fn hints_of_result_codes_name_existing_commands_and_options() {
         let root = crate::args::command();
         let all = all_commands(&root);
-        let quoted = wmall_chain_runtime::result_codes().iter().flat_map(|result| result.hint.split('`'));
+        let quoted = wmall_chain_runtime::result_codes()
+            .iter()
+            .flat_map(|result| result.hint.split('`'));
         let exists = |line: &str| {
             let (words, option) = line
                 .split_once(" --")
-                .map_or((line, None), |(words, option)| (words, option.split(' ').next()));
-            let has_option = |command: &Command| command.get_arguments().any(|arg| arg.get_long() == option);
-            all.iter().any(|(known, command)| known == words && (option.is_none() || has_option(command)))
+                .map_or((line, None), |(words, option)| {
+                    (words, option.split(' ').next())
+                });
+            let has_option =
+                |command: &Command| command.get_arguments().any(|arg| arg.get_long() == option);
+            all.iter()
+                .any(|(known, command)| known == words && (option.is_none() || has_option(command)))
         };
         let unknown = Vec::from_iter(
-            quoted.filter_map(|text| text.strip_prefix("wmall ")).filter(|line| !exists(line)),
+            quoted
+                .filter_map(|text| text.strip_prefix("wmall "))
+                .filter(|line| !exists(line)),
         );
         assert!(unknown.is_empty(), "{unknown:?}");
     }
@@ -86,7 +115,9 @@ mod tests {
         };
         for (tried, commands) in SYNONYMS {
             assert!(
-                commands.iter().all(|command| suggest(tried).contains(&format!("`wmall {command}`"))),
+                commands
+                    .iter()
+                    .all(|command| suggest(tried).contains(&format!("`wmall {command}`"))),
                 "{tried}"
             );
         }

@@ -55,15 +55,22 @@ pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Fa
     }
     let what = what.to_string();
     let asked = tokio::task::spawn_blocking(move || ask(&what)).await;
-    asked.map_err(|e| Failure::local("the confirmation prompt failed", &e))?.map(|_| ())
+    asked
+        .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
+        .map(|_| ())
 }
 
 fn ask(what: &str) -> Result<bool, Failure> {
     let failed = |e: std::io::Error| Failure::local("cannot ask for confirmation", &e);
     let mut err = std::io::stderr().lock();
-    write!(err, "{what}\nContinue? [y/N] ").and_then(|()| err.flush()).map_err(failed)?;
+    write!(err, "{what}\nContinue? [y/N] ")
+        .and_then(|()| err.flush())
+        .map_err(failed)?;
     let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).map_err(failed)?;
+    std::io::stdin()
+        .lock()
+        .read_line(&mut answer)
+        .map_err(failed)?;
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(true),
         _ => Err(Failure::check("declined", "nothing was changed")

@@ -50,13 +50,19 @@ impl Context {
 
     /// Returns the path of a file that the client keeps for this chain, next to its configuration.
     pub(crate) fn chain_file(&self, chain: &ChainClient, kind: &str) -> Result<PathBuf, Failure> {
-        let name = format!("{kind}-{:.16}", Hex::from(chain.genesis().id().0).to_string());
+        let name = format!(
+            "{kind}-{:.16}",
+            Hex::from(chain.genesis().id().0).to_string()
+        );
         Ok(self.config_file()?.with_file_name(name))
     }
 
     /// Returns the same options with another configuration file.
     pub(crate) fn with_config(&self, file: PathBuf) -> Self {
-        Self { config: Some(file), ..*self }
+        Self {
+            config: Some(file),
+            ..*self
+        }
     }
 
     /// Connects to the configured cluster.
@@ -70,7 +76,8 @@ impl Context {
     }
 
     fn timed_config(&self) -> Result<ClientConfig, Failure> {
-        let mut config = ClientConfig::load_for_store(&self.config_file()?).map_err(unconfigured)?;
+        let mut config =
+            ClientConfig::load_for_store(&self.config_file()?).map_err(unconfigured)?;
         if let Some(timeout) = self.timeout {
             config.timeout_ms = timeout.as_millis() as u64;
         }
@@ -82,7 +89,9 @@ fn default_config() -> Result<PathBuf, Failure> {
     let base = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
     let home = || std::env::var_os("HOME").map(|h| PathBuf::from(h).join(".config"));
     let base = base.or_else(home).ok_or_else(|| {
-        Failure::usage("cannot locate the configuration: pass --config, or set WMALL_CONFIG or HOME")
+        Failure::usage(
+            "cannot locate the configuration: pass --config, or set WMALL_CONFIG or HOME",
+        )
     })?;
     Ok(base.join("wmall").join("client.toml"))
 }
@@ -93,5 +102,9 @@ fn unconfigured(error: ConfigError) -> Failure {
         matches!(&error, ConfigError::Read { source, .. } if source.kind() == ErrorKind::NotFound);
     let hint = "name your client.toml with --config or WMALL_CONFIG. To get one, join a cluster with `wmall user init` \
                 and a token from its operator, or start a local one with `wmall devnet up --dir net --detach`";
-    if is_missing { Failure::from(error).hint(hint) } else { error.into() }
+    if is_missing {
+        Failure::from(error).hint(hint)
+    } else {
+        error.into()
+    }
 }

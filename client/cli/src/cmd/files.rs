@@ -17,10 +17,17 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let read = match file == Path::new("-") {
         true => std::io::stdin().take(max + 1).read_to_end(&mut bytes),
-        false => std::fs::File::open(file).and_then(|file| file.take(max + 1).read_to_end(&mut bytes)),
+        false => {
+            std::fs::File::open(file).and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
+        }
     };
-    if read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))? as u64 > max {
-        let why = format!("{} has more than {}", file.display(), crate::output::bytes(max));
+    if read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))? as u64 > max
+    {
+        let why = format!(
+            "{} has more than {}",
+            file.display(),
+            crate::output::bytes(max)
+        );
         return Err(Failure::check("out_of_bounds", why).hint("docs/limits.md lists the limits"));
     }
     Ok(bytes)
@@ -32,17 +39,24 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     use std::os::unix::fs::PermissionsExt;
     if file == Path::new("-") {
         let mut out = std::io::stdout();
-        return out.write_all(bytes).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e));
+        return out
+            .write_all(bytes)
+            .and_then(|()| out.flush())
+            .map_err(|e| Failure::stdout(&e));
     }
     let is_renewal = || {
         let old = CredentialFile::read(&read_at_most(file, 1 << 20).ok()?)?;
         Some(CredentialFile::read(bytes)?.renews(&old))
     };
-    let create =
-        if file.is_file() && is_renewal() == Some(true) { OutFile::create_over_key } else { OutFile::create };
+    let create = if file.is_file() && is_renewal() == Some(true) {
+        OutFile::create_over_key
+    } else {
+        OutFile::create
+    };
     let written = create(file).and_then(|mut out| {
         if out.file().metadata()?.is_file() {
-            out.file().set_permissions(std::fs::Permissions::from_mode(0o600))?;
+            out.file()
+                .set_permissions(std::fs::Permissions::from_mode(0o600))?;
         }
         out.file().write_all(bytes).and_then(|()| out.publish())
     });

@@ -27,7 +27,9 @@ use crate::args::{Args, Command};
 use crate::exit::Failure;
 use chain::commands;
 use cluster::support::{self, SupportCommand};
-use cluster::{audit, capacity, events, health, identity, job, layout, meta, status, top, topology, upgrade};
+use cluster::{
+    audit, capacity, events, health, identity, job, layout, meta, status, top, topology, upgrade,
+};
 use context::Context;
 use nodes::show_config::{self, ConfigCommand};
 use nodes::{cluster_init, devnet, doctor, role, validator};
@@ -35,11 +37,25 @@ use objects::{buckets, inspect, list, migrate, proof, remove, transfer, tree, ve
 
 /// Runs a command.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    let Args { config, output, quiet, timeout, command } = args;
-    let context = Context { config, timeout, format: output, quiet };
+    let Args {
+        config,
+        output,
+        quiet,
+        timeout,
+        command,
+    } = args;
+    let context = Context {
+        config,
+        timeout,
+        format: output,
+        quiet,
+    };
     let is_role = matches!(
         command,
-        Command::MetadataNode(_) | Command::DataNode(_) | Command::Validator(_) | Command::Gateway(_)
+        Command::MetadataNode(_)
+            | Command::DataNode(_)
+            | Command::Validator(_)
+            | Command::Gateway(_)
     ) || matches!(&command, Command::Evm(command) if command.is_daemon());
     let mut span = Span::none();
     if !is_role {
@@ -49,7 +65,11 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         };
         wmall_runtime::logging::init(&quiet_logs);
         let name = format!("{command:?}").to_lowercase();
-        span = wmall_traces::begin(name.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default());
+        span = wmall_traces::begin(
+            name.split(|c: char| !c.is_alphanumeric())
+                .next()
+                .unwrap_or_default(),
+        );
     }
     dispatch(&context, command).instrument(span).await
 }
@@ -100,8 +120,12 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Asset(command) => chain::asset::run(context, &context.chain()?, command).await,
         Command::Member(command) => loyalty::member::run(context, &context.chain()?, command).await,
         Command::Points(command) => loyalty::program::run(context, command).await,
-        Command::Reserve(command) => loyalty::reserve::run(context, &context.chain()?, command).await,
-        Command::Exchange(command) => loyalty::exchange::run(context, &context.chain()?, command).await,
+        Command::Reserve(command) => {
+            loyalty::reserve::run(context, &context.chain()?, command).await
+        }
+        Command::Exchange(command) => {
+            loyalty::exchange::run(context, &context.chain()?, command).await
+        }
         Command::Settlement(command) => loyalty::settlement::run(context, command).await,
         Command::Equity(command) => equity::shares::run(context, &context.chain()?, command).await,
         Command::Market(command) => equity::market::run(context, &context.chain()?, command).await,
@@ -110,21 +134,30 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Order(command) => mall::order::run(context, &context.chain()?, command).await,
         Command::Ads(command) => mall::ads::run(context, &context.chain()?, command).await,
         Command::Growth(command) => equity::growth::run(context, command).await,
-        Command::Message(command) => Box::pin(mall::message::run(context, &context.chain()?, command)).await,
-        Command::Data(command) => Box::pin(mall::data::run(context, &context.chain()?, command)).await,
+        Command::Message(command) => {
+            Box::pin(mall::message::run(context, &context.chain()?, command)).await
+        }
+        Command::Data(command) => {
+            Box::pin(mall::data::run(context, &context.chain()?, command)).await
+        }
         Command::Channel(command) => privacy::channel::run(context, command).await,
         Command::Bridge(command) => privacy::bridge::run(context, &context.chain()?, command).await,
         Command::Contract(command) => Box::pin(extensions::contract::run(context, command)).await,
         Command::Evm(command) => Box::pin(extensions::evm::run(context, command)).await,
         Command::Private(command) => privacy::private::run(context, command).await,
-        Command::Credential(command) => privacy::credential::run(context, &context.chain()?, command).await,
+        Command::Credential(command) => {
+            privacy::credential::run(context, &context.chain()?, command).await
+        }
         Command::Hidden(command) => privacy::hidden::run(context, &context.chain()?, command).await,
         Command::Explorer(command) => web::explorer(context, command).await,
         Command::Wallet(command) => web::wallet(context, command).await,
         Command::Validator(command) => validator::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,
         Command::Completions { shell } => manual::completions(shell),
-        Command::Man { dir, markdown: true } => reference::write(&dir),
+        Command::Man {
+            dir,
+            markdown: true,
+        } => reference::write(&dir),
         Command::Man { dir, .. } => manual::pages(&dir)
             .inspect(|()| context.confirm(format!("wrote the manual pages to {}", dir.display()))),
         Command::Schemas => crate::output::line(&schemas::text()),

@@ -10,7 +10,8 @@ use crate::exit::Failure;
 pub(crate) use wmall_runtime::human::{parse_bytes, parse_duration};
 
 pub(crate) fn parse_file(text: &str) -> Result<FileId, String> {
-    text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
+    text.parse()
+        .map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
 
 /// Reads a variant of an enum by its name in JSON.
@@ -19,7 +20,8 @@ pub(crate) fn parse_choice<T: serde::de::DeserializeOwned>(text: &str) -> Result
 }
 
 pub(crate) fn parse_chunk(text: &str) -> Result<ChunkId, String> {
-    text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
+    text.parse()
+        .map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
 
 /// Parses `BUCKET/NAME` if the text contains a slash, and a CID otherwise.
@@ -36,31 +38,42 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
 /// Like [`parse_source`], for a command that accepts a prefix with `-r`.
 pub(crate) fn source_or_prefix(text: &str) -> Result<Source, Failure> {
     let invalid = |why| Failure::usage(format!("invalid value {text:?}: {why}"));
-    parse_source(text)
-        .map_err(|why| invalid(why).hint("write BUCKET/NAME or a CID, or add -r for all of BUCKET/PREFIX/"))
+    parse_source(text).map_err(|why| {
+        invalid(why).hint("write BUCKET/NAME or a CID, or add -r for all of BUCKET/PREFIX/")
+    })
 }
 
 /// Converts an error, and suggests `-r` if the name that was not found looks like a prefix.
 pub(crate) fn suggest_recursive(error: ClientError, name: &str) -> Failure {
     let is_prefix = error.code() == ErrorCode::NotFound && name.ends_with('/');
     let failure = Failure::from(error);
-    if is_prefix { failure.hint("add -r for all objects under this prefix") } else { failure }
+    if is_prefix {
+        failure.hint("add -r for all objects under this prefix")
+    } else {
+        failure
+    }
 }
 
 pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {
-    let (bucket, name) =
-        text.split_once('/').ok_or("write BUCKET/NAME, or BUCKET/PREFIX/ to append the file's own name")?;
+    let (bucket, name) = text
+        .split_once('/')
+        .ok_or("write BUCKET/NAME, or BUCKET/PREFIX/ to append the file's own name")?;
     let bucket = parse_bucket(bucket)?;
     if name.is_empty() {
         return Ok((bucket, None));
     }
-    Ok((bucket, Some(ObjectName::new(name).map_err(|e| e.to_string())?)))
+    Ok((
+        bucket,
+        Some(ObjectName::new(name).map_err(|e| e.to_string())?),
+    ))
 }
 
 /// Parses a number of placement groups, which must be a power of two, and returns its base-2 logarithm.
 pub(crate) fn parse_groups(text: &str) -> Result<u8, String> {
-    let groups: Option<u32> =
-        text.parse().ok().filter(|n: &u32| n.is_power_of_two() && *n <= 1 << MAX_PG_BITS);
+    let groups: Option<u32> = text
+        .parse()
+        .ok()
+        .filter(|n: &u32| n.is_power_of_two() && *n <= 1 << MAX_PG_BITS);
     groups
         .map(|n| n.trailing_zeros() as u8)
         .ok_or_else(|| format!("{text:?} is not a power of two up to {}", 1 << MAX_PG_BITS))
@@ -78,11 +91,14 @@ pub(crate) fn parse_quota(text: &str) -> Result<Quota, String> {
     if text.eq_ignore_ascii_case("none") {
         return Ok(Quota(None));
     }
-    text.parse().map(|n| Quota(Some(n))).map_err(|_| format!("{text:?} is neither a number nor `none`"))
+    text.parse()
+        .map(|n| Quota(Some(n)))
+        .map_err(|_| format!("{text:?} is neither a number nor `none`"))
 }
 
 pub(crate) fn parse_range(text: &str) -> Result<(u64, Option<u64>), String> {
-    let malformed = || format!("{text:?} is not a range; write A-B (inclusive), or A- to read to the end");
+    let malformed =
+        || format!("{text:?} is not a range; write A-B (inclusive), or A- to read to the end");
     let (first, last) = text.split_once('-').ok_or_else(malformed)?;
     let first: u64 = first.parse().map_err(|_| malformed())?;
     if last.is_empty() {
@@ -101,7 +117,9 @@ pub(crate) struct Quota(pub(crate) Option<u64>);
 
 /// Parses `KEY=VALUE`, such as `log.filter=debug`.
 pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not KEY=VALUE"))?;
+    let (key, value) = text
+        .split_once('=')
+        .ok_or_else(|| format!("{text:?} is not KEY=VALUE"))?;
     Ok((key.into(), value.into()))
 }
 
@@ -120,7 +138,9 @@ pub(crate) fn parse_new_nodes(text: &str) -> Result<NewNodes, String> {
 /// Parses a duration, or the word `forever`.
 pub(crate) fn parse_retention(text: &str) -> Result<std::time::Duration, String> {
     if text.trim().eq_ignore_ascii_case("forever") {
-        return Ok(std::time::Duration::from_millis(wmall_proto::pool::RETAIN_FOREVER_MS));
+        return Ok(std::time::Duration::from_millis(
+            wmall_proto::pool::RETAIN_FOREVER_MS,
+        ));
     }
     parse_duration(text).map_err(|error| format!("{error}, or write `forever`"))
 }
@@ -128,9 +148,9 @@ pub(crate) fn parse_retention(text: &str) -> Result<std::time::Duration, String>
 /// Parses what precedes the first slash of `BUCKET/NAME`.
 pub(crate) fn parse_bucket(text: &str) -> Result<BucketName, String> {
     match text.split_once(':') {
-        Some((scheme, _)) => {
-            Err(format!("write BUCKET/NAME without `{scheme}://`; S3 clients use `wmall gateway`"))
-        }
+        Some((scheme, _)) => Err(format!(
+            "write BUCKET/NAME without `{scheme}://`; S3 clients use `wmall gateway`"
+        )),
         None => BucketName::new(text).map_err(|error| error.to_string()),
     }
 }
@@ -142,7 +162,10 @@ mod tests {
     #[test]
     fn new_nodes_have_a_number_a_size_and_a_zone() {
         let parsed = parse_new_nodes("2x16T@hall-a").unwrap();
-        assert_eq!((parsed.count, parsed.bytes, parsed.zone.as_str()), (2, 16 << 40, "hall-a"));
+        assert_eq!(
+            (parsed.count, parsed.bytes, parsed.zone.as_str()),
+            (2, 16 << 40, "hall-a")
+        );
         for bad in ["2x16T", "x16T@a", "2@a", "2x16Q@a", "2x1T@"] {
             assert!(parse_new_nodes(bad).is_err(), "{bad}");
         }
@@ -152,7 +175,9 @@ mod tests {
     fn ranges() {
         assert_eq!(parse_range("0-99"), Ok((0, Some(99))));
         assert_eq!(parse_range("5-"), Ok((5, None)));
-        assert!(parse_range("9-5").is_err() && parse_range("x-5").is_err() && parse_range("5").is_err());
+        assert!(
+            parse_range("9-5").is_err() && parse_range("x-5").is_err() && parse_range("5").is_err()
+        );
     }
 
     #[test]

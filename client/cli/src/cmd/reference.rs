@@ -27,14 +27,22 @@ fn cell(text: &str) -> String {
         .replace('|', "\\|")
 }
 
-fn table<const N: usize>(columns: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+fn table<const N: usize>(
+    columns: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
     let rows = String::from_iter(
-        rows.into_iter().map(|row| format!("| {} |\n", row.map(|text| cell(&text)).join(" | "))),
+        rows.into_iter()
+            .map(|row| format!("| {} |\n", row.map(|text| cell(&text)).join(" | "))),
     );
     if rows.is_empty() {
         rows
     } else {
-        format!("\n| {} |\n|{}\n{rows}", columns.join(" | "), "---|".repeat(N))
+        format!(
+            "\n| {} |\n|{}\n{rows}",
+            columns.join(" | "),
+            "---|".repeat(N)
+        )
     }
 }
 
@@ -42,20 +50,40 @@ fn table<const N: usize>(columns: [&str; N], rows: impl IntoIterator<Item = [Str
 fn variants(schema: &Value) -> Vec<[String; 3]> {
     let keys = |object: &Value| {
         Vec::from_iter(
-            object["properties"].as_object().into_iter().flatten().map(|(key, _)| format!("`{key}`")),
+            object["properties"]
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(key, _)| format!("`{key}`")),
         )
         .join(", ")
     };
-    let about = |schema: &Value| schema["description"].as_str().unwrap_or_default().to_string();
-    let variant = |one: &Value| match one["properties"].as_object().and_then(|all| all.values().next()) {
-        Some(value) if value.get("properties").is_none() => [keys(one), "one value".into(), about(one)],
+    let about = |schema: &Value| {
+        schema["description"]
+            .as_str()
+            .unwrap_or_default()
+            .to_string()
+    };
+    let variant = |one: &Value| match one["properties"]
+        .as_object()
+        .and_then(|all| all.values().next())
+    {
+        Some(value) if value.get("properties").is_none() => {
+            [keys(one), "one value".into(), about(one)]
+        }
         Some(fields) => [keys(one), keys(fields), about(one)],
-        None => [one["const"].to_string().replace('"', "`"), String::new(), about(one)],
+        None => [
+            one["const"].to_string().replace('"', "`"),
+            String::new(),
+            about(one),
+        ],
     };
     match schema["oneOf"].as_array() {
         Some(all) => all.iter().map(variant).collect(),
         None => Vec::from_iter(
-            schema.get("properties").map(|_| ["(the only one)".into(), keys(schema), about(schema)]),
+            schema
+                .get("properties")
+                .map(|_| ["(the only one)".into(), keys(schema), about(schema)]),
         ),
     }
 }
@@ -63,13 +91,20 @@ fn variants(schema: &Value) -> Vec<[String; 3]> {
 fn commands() -> String {
     let root = crate::args::command();
     let section = |level: usize, name: String, command: &clap::Command| {
-        let help =
-            command.clone().bin_name(&name).mut_args(|arg| arg.hide_env_values(true)).render_long_help();
+        let help = command
+            .clone()
+            .bin_name(&name)
+            .mut_args(|arg| arg.hide_env_values(true))
+            .render_long_help();
         format!("\n{} {name}\n\n```text\n{help}```\n", "#".repeat(level))
     };
-    let others = all_commands(&root)
-        .into_iter()
-        .map(|(words, command)| section(2 + words.matches(' ').count(), format!("wmall {words}"), command));
+    let others = all_commands(&root).into_iter().map(|(words, command)| {
+        section(
+            2 + words.matches(' ').count(),
+            format!("wmall {words}"),
+            command,
+        )
+    });
     section(2, "wmall".into(), &root) + &String::from_iter(others)
 }
 
@@ -78,15 +113,22 @@ fn modules() -> String {
     let schemas = wmall_chain_runtime::schemas(&mut generator);
     let mut all = Vec::from_iter(schemas["modules"].as_object().into_iter().flatten());
     all.sort_by_key(|(_, module)| module["number"].as_u64());
-    let mut page =
-        String::from("\nNames and fields are those of the JSON. `rpc.discover` returns the full schemas.\n");
+    let mut page = String::from(
+        "\nNames and fields are those of the JSON. `rpc.discover` returns the full schemas.\n",
+    );
     for (name, module) in all {
-        page += &format!("\n## {name}\n\nModule {}, since protocol {}.\n", module["number"], module["since"]);
+        page += &format!(
+            "\n## {name}\n\nModule {}, since protocol {}.\n",
+            module["number"], module["since"]
+        );
         for kind in ["action", "event", "query"] {
             let named = module[kind]["$ref"]
                 .as_str()
                 .and_then(|path| generator.definitions().get(path.rsplit('/').next()?));
-            page += &table([kind, "fields", "description"], variants(named.unwrap_or(&module[kind])));
+            page += &table(
+                [kind, "fields", "description"],
+                variants(named.unwrap_or(&module[kind])),
+            );
         }
     }
     page
@@ -110,13 +152,31 @@ fn parameters() -> String {
 }
 
 const OWN_CODES: [[&str; 2]; 7] = [
-    ["`usage`", "An argument is missing or invalid. `--help` lists them."],
-    ["`bad_config`", "The configuration is missing or invalid. The error names the file and the setting."],
+    [
+        "`usage`",
+        "An argument is missing or invalid. `--help` lists them.",
+    ],
+    [
+        "`bad_config`",
+        "The configuration is missing or invalid. The error names the file and the setting.",
+    ],
     ["`local`", "A local file cannot be read or written."],
-    ["`invalid_file`", "An imported file has an invalid row or header."],
-    ["`mismatch`", "A merchant's own balances differ from the ledger."],
-    ["`invalid_draft`", "A draft would fail, or this key may not sign it."],
-    ["`refused`", "A validator rejected the request, or the token may not make it."],
+    [
+        "`invalid_file`",
+        "An imported file has an invalid row or header.",
+    ],
+    [
+        "`mismatch`",
+        "A merchant's own balances differ from the ledger.",
+    ],
+    [
+        "`invalid_draft`",
+        "A draft would fail, or this key may not sign it.",
+    ],
+    [
+        "`refused`",
+        "A validator rejected the request, or the token may not make it.",
+    ],
 ];
 
 fn errors() -> String {
@@ -132,18 +192,27 @@ fn errors() -> String {
             one.hint.into(),
         ]
     });
-    let of_cli = table(["code", "meaning"], OWN_CODES.map(|row| row.map(String::from)));
+    let of_cli = table(
+        ["code", "meaning"],
+        OWN_CODES.map(|row| row.map(String::from)),
+    );
     let of_store = table(["code", "meaning"], of_store);
-    let of_ledger = table(["result", "name", "code", "cause", "what to try"], of_ledger);
+    let of_ledger = table(
+        ["result", "name", "code", "cause", "what to try"],
+        of_ledger,
+    );
     format!(
         "\n## Command line\n{of_cli}\n## Store\n{of_store}\n## Ledger\n\nA receipt has the result. A JSON error has the `name` and the `code`.\n{of_ledger}"
     )
 }
 
 pub(super) fn write(directory: &Path) -> Result<(), Failure> {
-    for (title, page) in
-        [("Commands", commands()), ("Modules", modules()), ("Parameters", parameters()), ("Errors", errors())]
-    {
+    for (title, page) in [
+        ("Commands", commands()),
+        ("Modules", modules()),
+        ("Parameters", parameters()),
+        ("Errors", errors()),
+    ] {
         let file = directory.join(format!("{}.md", title.to_lowercase()));
         let written = std::fs::create_dir_all(directory)
             .and_then(|()| std::fs::write(&file, format!("# {title}\n{page}")));
@@ -160,9 +229,14 @@ mod tests {
     fn reference_names_every_entry() {
         assert!(commands().contains("#### wmall chain key new\n"));
         assert!(parameters().contains("| `mall.fee_bps` | 200 | 0 to 2000 | 3 |"));
-        for (page, row) in [(modules(), "| `void` | `hold` |"), (errors(), "| 20 | `insufficient_balance` |")]
-        {
-            assert!(page.contains(row) && !page.contains("| null") && !page.contains("`]"), "{page}");
+        for (page, row) in [
+            (modules(), "| `void` | `hold` |"),
+            (errors(), "| 20 | `insufficient_balance` |"),
+        ] {
+            assert!(
+                page.contains(row) && !page.contains("| null") && !page.contains("`]"),
+                "{page}"
+            );
         }
     }
 }

@@ -16,7 +16,11 @@ pub(crate) fn grades(counts: &GradeCounts) -> String {
         n => Some(format!("{n} {}", grade.as_str())),
     };
     let parts: Vec<String> = Grade::ALL.iter().filter_map(part).collect();
-    if parts.is_empty() { "none".into() } else { parts.join(", ") }
+    if parts.is_empty() {
+        "none".into()
+    } else {
+        parts.join(", ")
+    }
 }
 
 /// Formats the current redundancy grades, and the grades if the node in `view.lost` failed.
@@ -49,14 +53,34 @@ pub(crate) fn disks(nodes: &[NodeStatus]) -> String {
             d.dirty_groups.to_string(),
         ]
     };
-    let all = nodes.iter().flat_map(|n| n.disks.iter().map(move |d| (n, d)));
-    let columns = ["disk", "number", "weight", "state", "used", "slots", "pieces", "tickets", "dirty groups"];
+    let all = nodes
+        .iter()
+        .flat_map(|n| n.disks.iter().map(move |d| (n, d)));
+    let columns = [
+        "disk",
+        "number",
+        "weight",
+        "state",
+        "used",
+        "slots",
+        "pieces",
+        "tickets",
+        "dirty groups",
+    ];
     table(&columns, all.map(row))
 }
 
 pub(crate) fn nodes(nodes: &[NodeStatus]) -> String {
     table(
-        &["data node", "zone", "address", "state", "pieces", "used", "missing"],
+        &[
+            "data node",
+            "zone",
+            "address",
+            "state",
+            "pieces",
+            "used",
+            "missing",
+        ],
         nodes.iter().map(|n| {
             vec![
                 n.name.to_string(),
@@ -65,11 +89,23 @@ pub(crate) fn nodes(nodes: &[NodeStatus]) -> String {
                 format!(
                     "{}{}{}",
                     n.state.as_str(),
-                    if n.disks.iter().any(|d| d.draining) { ", draining" } else { "" },
-                    if n.maintenance_until_ms.is_some() { ", maintenance" } else { "" }
+                    if n.disks.iter().any(|d| d.draining) {
+                        ", draining"
+                    } else {
+                        ""
+                    },
+                    if n.maintenance_until_ms.is_some() {
+                        ", maintenance"
+                    } else {
+                        ""
+                    }
                 ),
                 n.sum(|d| d.pieces).to_string(),
-                format!("{} in {}", bytes(n.sum(|d| d.used_bytes)), bytes(n.sum(|d| d.segment_bytes))),
+                format!(
+                    "{} in {}",
+                    bytes(n.sum(|d| d.used_bytes)),
+                    bytes(n.sum(|d| d.segment_bytes))
+                ),
                 n.sum(|d| d.tickets).to_string(),
             ]
         }),
@@ -84,13 +120,27 @@ pub(crate) async fn fetch_status(context: &Context) -> Result<ClusterStatus, Fai
 }
 
 pub(crate) fn describe(summary: &SnapshotSummary) -> String {
-    let SnapshotSummary { cluster, index, audit } = summary;
-    let Audit { files, objects, chunks, buckets, troubles } = audit;
+    let SnapshotSummary {
+        cluster,
+        index,
+        audit,
+    } = summary;
+    let Audit {
+        files,
+        objects,
+        chunks,
+        buckets,
+        troubles,
+    } = audit;
     let mut text = format!(
         "cluster  {cluster}\nindex    {index}\nbuckets  {buckets}\nobjects  {objects}\nfiles    {files}\n\
          chunks   {chunks}\n"
     );
-    text += if troubles.is_empty() { "all counters and references are consistent" } else { "" };
+    text += if troubles.is_empty() {
+        "all counters and references are consistent"
+    } else {
+        ""
+    };
     text + &troubles.join("\n")
 }
 
@@ -98,12 +148,17 @@ pub(crate) fn describe(summary: &SnapshotSummary) -> String {
 pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
     let all = Vec::from_iter(all);
     let width = all.iter().map(|(name, _)| name.len()).fold(11, usize::max);
-    all.into_iter().map(|(name, value)| format!("{name:<width$} {}\n", printable(&value))).collect()
+    all.into_iter()
+        .map(|(name, value)| format!("{name:<width$} {}\n", printable(&value)))
+        .collect()
 }
 
 /// Returns the JSON name of an enum's variant.
 pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
-    serde_json::json!(variant).as_str().unwrap_or_default().into()
+    serde_json::json!(variant)
+        .as_str()
+        .unwrap_or_default()
+        .into()
 }
 
 pub(crate) fn show_versioning(versioning: Versioning) -> String {

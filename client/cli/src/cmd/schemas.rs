@@ -23,7 +23,9 @@ use wmall_proto::status::{DrainView, MemberStatus, NodeStatus, StopView};
 use wmall_runtime::config::Setting;
 use wmall_runtime::logging::LogLine;
 
-use super::chain::{asset, commands, council, genesis, history, hold, key, receipt, status, transaction};
+use super::chain::{
+    asset, commands, council, genesis, history, hold, key, receipt, status, transaction,
+};
 use super::cluster::{capacity, identity, topology, upgrade};
 use super::loyalty::{customers, exchange, program, statement, till};
 use super::nodes::doctor;
@@ -43,10 +45,15 @@ impl Outputs {
         for command in commands {
             let schema: Value = self.definitions.subschema_for::<T>().into();
             match self.of_command.get_mut(*command) {
-                None => _ = self.of_command.insert(command.to_string(), json!({ "anyOf": [schema] })),
-                Some(known) => {
-                    known["anyOf"].as_array_mut().into_iter().for_each(|all| all.push(schema.clone()))
+                None => {
+                    _ = self
+                        .of_command
+                        .insert(command.to_string(), json!({ "anyOf": [schema] }))
                 }
+                Some(known) => known["anyOf"]
+                    .as_array_mut()
+                    .into_iter()
+                    .for_each(|all| all.push(schema.clone())),
             }
         }
     }
@@ -55,8 +62,13 @@ impl Outputs {
 /// Builds the schema document: an object with a property for each command, `error` for a failure printed on
 /// stderr, and `log` for JSON log lines.
 fn document() -> Value {
-    let definitions = SchemaSettings::draft2020_12().for_serialize().into_generator();
-    let mut all = Outputs { definitions, of_command: Map::new() };
+    let definitions = SchemaSettings::draft2020_12()
+        .for_serialize()
+        .into_generator();
+    let mut all = Outputs {
+        definitions,
+        of_command: Map::new(),
+    };
     all.add::<Failure>(&["error"]);
     all.add::<LogLine>(&["log"]);
     of_actions(&mut all, &crate::args::command(), "");
@@ -82,7 +94,9 @@ fn document() -> Value {
 /// Formats the document with one line per command and per definition, so that diffs stay small.
 pub(crate) fn text() -> String {
     let lines = |members: &Map<String, Value>| {
-        let line = |(name, value): (&String, &Value)| format!("    {}: {value}", Value::from(name.as_str()));
+        let line = |(name, value): (&String, &Value)| {
+            format!("    {}: {value}", Value::from(name.as_str()))
+        };
         members.iter().map(line).collect::<Vec<_>>().join(",\n")
     };
     let member = |(name, value): (&String, &Value)| {
@@ -92,13 +106,22 @@ pub(crate) fn text() -> String {
         };
         format!("  {}: {text}", Value::from(name.as_str()))
     };
-    let members: Vec<String> = document().as_object().into_iter().flatten().map(member).collect();
+    let members: Vec<String> = document()
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(member)
+        .collect();
     format!("{{\n{}\n}}", members.join(",\n"))
 }
 
 /// Adds the outputs that follow from the options of a command that sends a transaction or drafts a decision.
 fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
-    let has = |option: &str| command.get_arguments().any(|known| known.get_id() == option);
+    let has = |option: &str| {
+        command
+            .get_arguments()
+            .any(|known| known.get_id() == option)
+    };
     if has("skip_simulation") {
         all.add::<receipt::Done>(&[name]);
         all.add::<transaction::Ordered>(&[name]);
@@ -106,11 +129,18 @@ fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
     if has("draft") {
         all.add::<super::chain::draft::Draft>(&[name]);
     }
-    if command.get_groups().any(|group| group.get_id() == "DecisionFile") {
+    if command
+        .get_groups()
+        .any(|group| group.get_id() == "DecisionFile")
+    {
         all.add::<council::Decision>(&[name]);
     }
     for inner in command.get_subcommands() {
-        of_actions(all, inner, format!("{name} {}", inner.get_name()).trim_start());
+        of_actions(
+            all,
+            inner,
+            format!("{name} {}", inner.get_name()).trim_start(),
+        );
     }
 }
 
@@ -151,9 +181,22 @@ fn of_operators(all: &mut Outputs) {
     all.add::<DrainView>(&["node drain", "disk drain", "disk replace"]);
     all.add::<topology::Would>(&["node maintenance", "disk rm"]);
     all.add::<Vec<topology::Group>>(&["pg ls", "pg show"]);
-    all.add::<LayoutView>(&["layout show", "layout stage", "layout accept", "layout apply", "layout revert"]);
+    all.add::<LayoutView>(&[
+        "layout show",
+        "layout stage",
+        "layout accept",
+        "layout apply",
+        "layout revert",
+    ]);
     all.add::<Vec<JobView>>(&["job ls"]);
-    all.add::<JobView>(&["job show", "job watch", "job pause", "job resume", "job cancel", "bucket move"]);
+    all.add::<JobView>(&[
+        "job show",
+        "job watch",
+        "job pause",
+        "job resume",
+        "job cancel",
+        "bucket move",
+    ]);
     all.add::<identity::NewToken>(&["node token create"]);
     all.add::<Vec<TokenRecord>>(&["node token ls"]);
     all.add::<Actor>(&["node revoke"]);
@@ -190,7 +233,11 @@ fn of_chain(all: &mut Outputs) {
     all.add::<status::ChainStatus>(&["chain status"]);
     all.add::<receipt::Done>(&["chain tx", "chain reference"]);
     all.add::<transaction::Ordered>(&["chain tx", "chain reference"]);
-    all.add::<council::Decision>(&["chain council show", "chain council sign", "chain council parameters"]);
+    all.add::<council::Decision>(&[
+        "chain council show",
+        "chain council sign",
+        "chain council parameters",
+    ]);
     all.add::<transaction::Unexecuted>(&["chain tx"]);
     all.add::<commands::Holdings>(&["chain account"]);
     all.add::<genesis::VerifiedGenesis>(&["chain genesis verify"]);
@@ -203,7 +250,12 @@ fn of_chain(all: &mut Outputs) {
     all.add::<history::Statement>(&["chain statement"]);
     all.add::<super::chain::verify::Verified>(&["chain verify"]);
     all.add::<Audited>(&["chain audit"]);
-    all.add::<key::Shown>(&["chain key new", "chain key show", "chain key export", "chain key import"]);
+    all.add::<key::Shown>(&[
+        "chain key new",
+        "chain key show",
+        "chain key export",
+        "chain key import",
+    ]);
     all.add::<Vec<asset::Shown>>(&["asset ls"]);
     all.add::<asset::Shown>(&["asset show"]);
     all.add::<wmall_chain_runtime::payments::OpenHold>(&["chain hold show"]);
@@ -338,6 +390,9 @@ mod tests {
         let text = text() + "\n";
         assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document());
         let known = include_str!("../../../../docs/schemas.json");
-        assert!(text == known, "`wmall schemas > docs/schemas.json` writes it anew");
+        assert!(
+            text == known,
+            "`wmall schemas > docs/schemas.json` writes it anew"
+        );
     }
 }

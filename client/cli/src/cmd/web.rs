@@ -66,10 +66,15 @@ pub(crate) struct RunArgs {
 }
 
 fn parse_url(text: &str) -> Result<String, &'static str> {
-    let host =
-        text.strip_prefix("https://").or(text.strip_prefix("http://")).map(|host| host.trim_end_matches('/'));
+    let host = text
+        .strip_prefix("https://")
+        .or(text.strip_prefix("http://"))
+        .map(|host| host.trim_end_matches('/'));
     let is_host = |host: &str| {
-        !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte))
+        !host.is_empty()
+            && host
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte))
     };
     host.is_some_and(is_host)
         .then(|| text.to_lowercase())
@@ -108,7 +113,11 @@ pub(crate) enum WalletCommand {
 
 /// Opens the store if the configuration has an identity for it.
 async fn store(context: &Context) -> Result<Option<Client>, Failure> {
-    if context.client_config()?.metadata.is_empty() { Ok(None) } else { context.open().await.map(Some) }
+    if context.client_config()?.metadata.is_empty() {
+        Ok(None)
+    } else {
+        context.open().await.map(Some)
+    }
 }
 
 pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Result<(), Failure> {
@@ -123,66 +132,118 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
         exit_with_parent,
     } = match command {
         ExplorerCommand::Run(args) => args,
-        ExplorerCommand::Sign { challenge, sign, account } => {
+        ExplorerCommand::Sign {
+            challenge,
+            sign,
+            account,
+        } => {
             let key = load(&sign.key)?;
             let invalid = || {
                 Failure::usage("this is not a challenge")
                     .hint("copy the whole text from the explorer's sign-in page")
             };
             let (url, response) =
-                sign_challenge(&challenge, &key, &account.unwrap_or(key.account())).ok_or_else(invalid)?;
+                sign_challenge(&challenge, &key, &account.unwrap_or(key.account()))
+                    .ok_or_else(invalid)?;
             context.confirm(format!(
                 "paste this response only into the page at {url}; whoever has it can see your account"
             ));
             return line(&response);
         }
     };
-    let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles { certificate, key, callers: None });
+    let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles {
+        certificate,
+        key,
+        callers: None,
+    });
     if tls.is_none() && !listen.ip().is_loopback() && !allow_plain_http {
-        return Err(Failure::usage(format!("sessions and accounts would reach {listen} unencrypted"))
-            .hint("add --tls-cert and --tls-key, or --allow-plain-http behind a proxy"));
+        return Err(Failure::usage(format!(
+            "sessions and accounts would reach {listen} unencrypted"
+        ))
+        .hint("add --tls-cert and --tls-key, or --allow-plain-http behind a proxy"));
     }
     if url.is_none() && listen.ip().is_unspecified() {
-        return Err(
-            Failure::usage(format!("{listen} is not an address that browsers can reach")).hint("add --url")
-        );
+        return Err(Failure::usage(format!(
+            "{listen} is not an address that browsers can reach"
+        ))
+        .hint("add --url"));
     }
-    let failed =
-        |error: std::io::Error| Failure::local(format!("cannot serve the explorer at {listen}"), &error);
-    let (options, stop) = (ExplorerOptions { listen, tls, url, auditors }, shutdown(exit_with_parent)?);
-    let explorer = Explorer::bind(context.chain()?, store(context).await?, options).await.map_err(failed)?;
+    let failed = |error: std::io::Error| {
+        Failure::local(format!("cannot serve the explorer at {listen}"), &error)
+    };
+    let (options, stop) = (
+        ExplorerOptions {
+            listen,
+            tls,
+            url,
+            auditors,
+        },
+        shutdown(exit_with_parent)?,
+    );
+    let explorer = Explorer::bind(context.chain()?, store(context).await?, options)
+        .await
+        .map_err(failed)?;
     if let Some(bucket) = mailbox_bucket {
         explorer.serve_mail(context.open().await?, bucket);
     }
     line(&format!("the explorer is at {}", explorer.url()))?;
-    stop.or(explorer.run()).await.transpose().map(drop).map_err(failed)
+    stop.or(explorer.run())
+        .await
+        .transpose()
+        .map(drop)
+        .map_err(failed)
 }
 
 pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<(), Failure> {
-    let WalletCommand::Open { keystore, key, as_account, member_secret, address_secret, port, mailbox } =
-        command;
+    let WalletCommand::Open {
+        keystore,
+        key,
+        as_account,
+        member_secret,
+        address_secret,
+        port,
+        mailbox,
+    } = command;
     let key = match key {
         Some(file) => KeySource::Plain(Box::new(load_for(&file, as_account)?)),
-        None => KeySource::Keystore(keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem"))),
+        None => KeySource::Keystore(
+            keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem")),
+        ),
     };
     let member_secret = member_secret.as_deref().map(MemberSecret::load).transpose();
     let member_secret =
         member_secret.map_err(|error| Failure::local("cannot load the member secret", &error))?;
-    let address_secret = address_secret.as_deref().map(AddressSecret::load).transpose();
+    let address_secret = address_secret
+        .as_deref()
+        .map(AddressSecret::load)
+        .transpose();
     let address_secret =
         address_secret.map_err(|error| Failure::local("cannot load the address secret", &error))?;
     let cart_directory = context.config_file()?.with_file_name("");
     let failed = |error: std::io::Error| Failure::local("cannot serve the wallet", &error);
     let (options, stop) = (
-        WalletOptions { port: port.unwrap_or(0), key, member_secret, address_secret, cart_directory },
+        WalletOptions {
+            port: port.unwrap_or(0),
+            key,
+            member_secret,
+            address_secret,
+            cart_directory,
+        },
         shutdown(false)?,
     );
-    let wallet = Wallet::bind(context.chain()?, store(context).await?, options).await.map_err(failed)?;
+    let wallet = Wallet::bind(context.chain()?, store(context).await?, options)
+        .await
+        .map_err(failed)?;
     if let Some(service) = mailbox.url {
         wallet.use_mailbox(service);
     }
-    context
-        .confirm("open this link in a browser on this machine; it works once, and Ctrl-C closes the wallet");
+    context.confirm(
+        "open this link in a browser on this machine; it works once, and Ctrl-C closes the wallet",
+    );
     line(&wallet.link())?;
-    stop.or(wallet.run()).await.transpose().map(drop).map_err(failed)
+    stop.or(wallet.run())
+        .await
+        .transpose()
+        .map(drop)
+        .map_err(failed)
 }

@@ -24,15 +24,17 @@ pub enum Destination {
 }
 
 fn object(prefix: &str, name: &str) -> Result<ObjectName, ClientError> {
-    format!("{prefix}{name}")
-        .parse()
-        .map_err(|_| RpcError::new(ErrorCode::BadRequest, "the prefix is invalid, or too long").into())
+    format!("{prefix}{name}").parse().map_err(|_| {
+        RpcError::new(ErrorCode::BadRequest, "the prefix is invalid, or too long").into()
+    })
 }
 
 impl Destination {
     /// Keeps other exports out of a directory. In a bucket, the conditions on the cursor do that.
     pub(super) fn lock(&self) -> Result<Option<File>, ExportError> {
-        let Self::Directory(path) = self else { return Ok(None) };
+        let Self::Directory(path) = self else {
+            return Ok(None);
+        };
         fs::create_dir_all(path)?;
         let directory = File::open(path)?;
         match directory.try_lock() {
@@ -48,21 +50,28 @@ impl Destination {
             Self::Directory(path) => fs::read_dir(path)?
                 .flatten()
                 .all(|entry| entry.file_name().as_encoded_bytes().starts_with(b".")),
-            Self::Bucket(store, bucket, prefix) => {
-                store.list(bucket.clone(), prefix.clone(), None, 1).await?.0.is_empty()
-            }
+            Self::Bucket(store, bucket, prefix) => store
+                .list(bucket.clone(), prefix.clone(), None, 1)
+                .await?
+                .0
+                .is_empty(),
         })
     }
 
-    pub(super) async fn read(&self, name: &str) -> Result<(Option<Vec<u8>>, Condition), ExportError> {
+    pub(super) async fn read(
+        &self,
+        name: &str,
+    ) -> Result<(Option<Vec<u8>>, Condition), ExportError> {
         match self {
             Self::Directory(path) => match fs::read(path.join(name)) {
-                Err(missing) if missing.kind() == ErrorKind::NotFound => Ok((None, Condition::None)),
+                Err(missing) if missing.kind() == ErrorKind::NotFound => {
+                    Ok((None, Condition::None))
+                }
                 bytes => Ok((Some(bytes?), Condition::None)),
             },
-            Self::Bucket(store, bucket, prefix) => {
-                Ok(store.read_for_update(bucket, &object(prefix, name)?, MAX_CURSOR).await?)
-            }
+            Self::Bucket(store, bucket, prefix) => Ok(store
+                .read_for_update(bucket, &object(prefix, name)?, MAX_CURSOR)
+                .await?),
         }
     }
 
@@ -89,7 +98,9 @@ impl Destination {
                     ..PutOptions::default()
                 };
                 match store.put(&mut bytes, &options).await {
-                    Err(failed) if failed.code() == ErrorCode::PreconditionFailed => Err(ExportError::Busy),
+                    Err(failed) if failed.code() == ErrorCode::PreconditionFailed => {
+                        Err(ExportError::Busy)
+                    }
                     stored => Ok(Condition::Match(stored?.id)),
                 }
             }

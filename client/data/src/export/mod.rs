@@ -69,9 +69,10 @@ impl Cursor {
     async fn open(to: &Destination, chain: Hex, scope: Scope) -> Result<Self, ExportError> {
         let (bytes, condition) = to.read(CURSOR).await?;
         let found = match bytes {
-            Some(bytes) => {
-                Some(Self { condition, ..serde_json::from_slice(&bytes).map_err(|_| ExportError::Damaged)? })
-            }
+            Some(bytes) => Some(Self {
+                condition,
+                ..serde_json::from_slice(&bytes).map_err(|_| ExportError::Damaged)?
+            }),
             None => to.is_empty().await?.then(|| Self {
                 format: 1,
                 chain,
@@ -92,7 +93,13 @@ impl Cursor {
         progress: Progress,
     ) -> Result<(), ExportError> {
         self.sources.insert(source.name(), progress);
-        self.condition = to.write(CURSOR, format!("{:#}\n", json!(self)).as_bytes(), self.condition).await?;
+        self.condition = to
+            .write(
+                CURSOR,
+                format!("{:#}\n", json!(self)).as_bytes(),
+                self.condition,
+            )
+            .await?;
         Ok(())
     }
 }
@@ -108,8 +115,12 @@ async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, Expor
     let mut all = vec![Source::Blocks];
     let mut from = 0;
     loop {
-        let page: Vec<Member> = chain.query_as("members", json!({ "members": { "from": from } })).await?;
-        let Some(last) = page.last().filter(|last| last.id >= from) else { return Ok(all) };
+        let page: Vec<Member> = chain
+            .query_as("members", json!({ "members": { "from": from } }))
+            .await?;
+        let Some(last) = page.last().filter(|last| last.id >= from) else {
+            return Ok(all);
+        };
         from = last.id.saturating_add(1);
         all.extend(page.iter().map(|member| Source::Sales(member.account)));
     }
@@ -128,19 +139,46 @@ pub async fn export(
 ) -> Result<Exported, ExportError> {
     let _lock = to.lock()?;
     let mut cursor = Cursor::open(to, chain.genesis().id().0.into(), scope).await?;
-    let head = chain.any().await?.status().await.map_err(ChainError::from)?;
+    let head = chain
+        .any()
+        .await?
+        .status()
+        .await
+        .map_err(ChainError::from)?;
     if from_height > head.final_height + 1 {
-        return Err(ExportError::Future { height: head.final_height });
+        return Err(ExportError::Future {
+            height: head.final_height,
+        });
     }
-    let mut exported = Exported { height: head.final_height, rows: BTreeMap::new() };
+    let mut exported = Exported {
+        height: head.final_height,
+        rows: BTreeMap::new(),
+    };
     for source in sources(chain, scope).await? {
         let is_by_time = matches!(source, Source::Sales(_));
-        let until = [if is_by_time { head.block_time_ms } else { head.final_height } + 1, 0];
-        let start = Progress { done: [if is_by_time { 0 } else { from_height }, 0], writing: None };
+        let until = [
+            if is_by_time {
+                head.block_time_ms
+            } else {
+                head.final_height
+            } + 1,
+            0,
+        ];
+        let start = Progress {
+            done: [if is_by_time { 0 } else { from_height }, 0],
+            writing: None,
+        };
         loop {
-            let Progress { done, writing } = cursor.sources.get(&source.name()).copied().unwrap_or(start);
-            let part =
-                source.read(chain, done, writing.map_or(until, |(end, _)| end), writing.is_some()).await?;
+            let Progress { done, writing } =
+                cursor.sources.get(&source.name()).copied().unwrap_or(start);
+            let part = source
+                .read(
+                    chain,
+                    done,
+                    writing.map_or(until, |(end, _)| end),
+                    writing.is_some(),
+                )
+                .await?;
             if writing.is_some_and(|planned| planned != (part.end, part.tables.rows())) {
                 return Err(ExportError::Incomplete);
             }
@@ -151,14 +189,35 @@ pub async fn export(
                 break;
             }
             cursor
-                .save(to, &source, Progress { done, writing: Some((part.end, part.tables.rows())) })
+                .save(
+                    to,
+                    &source,
+                    Progress {
+                        done,
+                        writing: Some((part.end, part.tables.rows())),
+                    },
+                )
                 .await?;
             for (table, (bytes, rows)) in &part.tables.0 {
-                let name = format!("{table}/{}-{:013}-{:06}.jsonl", source.name(), done[0], done[1]);
+                let name = format!(
+                    "{table}/{}-{:013}-{:06}.jsonl",
+                    source.name(),
+                    done[0],
+                    done[1]
+                );
                 to.write(&name, bytes, Condition::None).await?;
                 *exported.rows.entry((*table).into()).or_default() += rows;
             }
-            cursor.save(to, &source, Progress { done: part.end, writing: None }).await?;
+            cursor
+                .save(
+                    to,
+                    &source,
+                    Progress {
+                        done: part.end,
+                        writing: None,
+                    },
+                )
+                .await?;
         }
     }
     Ok(exported)

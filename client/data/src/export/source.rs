@@ -49,7 +49,10 @@ impl Source {
         until: Mark,
         is_fixed: bool,
     ) -> Result<Part, ChainError> {
-        let mut part = Part { tables: Tables::default(), end: from };
+        let mut part = Part {
+            tables: Tables::default(),
+            end: from,
+        };
         let goes_on = |part: &Part| part.end < until && (is_fixed || !part.is_full());
         match self {
             _ if from >= until => {}
@@ -83,17 +86,27 @@ impl Source {
                     let page = chain
                         .history(
                             subject.clone(),
-                            PlaceView { height: part.end[0], index: part.end[1] as u32 },
+                            PlaceView {
+                                height: part.end[0],
+                                index: part.end[1] as u32,
+                            },
                             100,
                         )
                         .await?;
                     if mark(page.next) <= part.end {
                         break;
                     }
-                    for entry in page.entries.into_iter().filter(|entry| mark(entry.place) < until) {
-                        let receipt = decode(&entry.receipt.map(|bytes| bytes.0).unwrap_or_default())?;
+                    for entry in page
+                        .entries
+                        .into_iter()
+                        .filter(|entry| mark(entry.place) < until)
+                    {
+                        let receipt =
+                            decode(&entry.receipt.map(|bytes| bytes.0).unwrap_or_default())?;
                         let bytes = &entry.transaction.0;
-                        let sent = (!bytes.is_empty()).then(|| decode::<Transaction>(bytes)).transpose()?;
+                        let sent = (!bytes.is_empty())
+                            .then(|| decode::<Transaction>(bytes))
+                            .transpose()?;
                         part.tables.add_transaction(
                             entry.place,
                             entry.time_ms,
@@ -105,14 +118,19 @@ impl Source {
                 }
             }
             Self::Sales(merchant) => {
-                let read = chain.each_sale(*merchant, from[0]..until[0] + 1, from[1], |closed_ms, sale| {
-                    if [closed_ms, sale.order.id] >= until {
-                        return false;
-                    }
-                    part.tables.add_order(closed_ms, &sale);
-                    part.end = [closed_ms, sale.order.id + 1];
-                    goes_on(&part)
-                });
+                let read = chain.each_sale(
+                    *merchant,
+                    from[0]..until[0] + 1,
+                    from[1],
+                    |closed_ms, sale| {
+                        if [closed_ms, sale.order.id] >= until {
+                            return false;
+                        }
+                        part.tables.add_order(closed_ms, &sale);
+                        part.end = [closed_ms, sale.order.id + 1];
+                        goes_on(&part)
+                    },
+                );
                 read.await?;
             }
         }

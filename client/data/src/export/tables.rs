@@ -15,14 +15,28 @@ pub(super) struct Tables(pub(super) BTreeMap<&'static str, (Vec<u8>, u64)>);
 
 fn timestamp(at_ms: u64) -> Option<String> {
     let at = time::UtcDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000).ok()?;
-    at.format(format_description!("[year]-[month]-[day] [hour]:[minute]:[second].[subsecond digits:3]")).ok()
+    at.format(format_description!(
+        "[year]-[month]-[day] [hour]:[minute]:[second].[subsecond digits:3]"
+    ))
+    .ok()
 }
 
 /// Splits an action or an event into the name of its variant, and its fields as JSON text.
 fn variant(value: &Value) -> (Option<&str>, String) {
-    match value.as_object().filter(|fields| fields.len() == 1).and_then(|fields| fields.iter().next()) {
+    match value
+        .as_object()
+        .filter(|fields| fields.len() == 1)
+        .and_then(|fields| fields.iter().next())
+    {
         Some((name, fields)) => (Some(name), fields.to_string()),
-        None => (value.as_str(), if value.is_object() { value.to_string() } else { "{}".into() }),
+        None => (
+            value.as_str(),
+            if value.is_object() {
+                value.to_string()
+            } else {
+                "{}".into()
+            },
+        ),
     }
 }
 
@@ -51,7 +65,9 @@ impl Tables {
     ) {
         let time = timestamp(at_ms);
         let id = receipt.id;
-        let (module, action) = unsigned.and_then(|unsigned| decode_act(&unsigned.body)).unzip();
+        let (module, action) = unsigned
+            .and_then(|unsigned| decode_act(&unsigned.body))
+            .unzip();
         let (name, fields) = variant(action.as_ref().unwrap_or(&Value::Null));
         let row = json!({
             "transaction_id": id, "height": place.height, "position": place.index, "time": time,
@@ -61,14 +77,25 @@ impl Tables {
         self.add("transactions", &row);
         for event in &receipt.events {
             let (kind, asset, from, to, units) = match LedgerEvent::of(event) {
-                Some(LedgerEvent::Transfer { asset, from, to, units }) => {
-                    ("transfer", asset, Some(from), Some(to), units)
+                Some(LedgerEvent::Transfer {
+                    asset,
+                    from,
+                    to,
+                    units,
+                }) => ("transfer", asset, Some(from), Some(to), units),
+                Some(LedgerEvent::Issue { asset, to, units }) => {
+                    ("issue", asset, None, Some(to), units)
                 }
-                Some(LedgerEvent::Issue { asset, to, units }) => ("issue", asset, None, Some(to), units),
-                Some(LedgerEvent::Burn { asset, from, units }) => ("burn", asset, Some(from), None, units),
-                Some(LedgerEvent::Fee { asset, from, units }) => {
-                    ("fee", asset, Some(from), Some(wmall_ledger::fee_pot()), units)
+                Some(LedgerEvent::Burn { asset, from, units }) => {
+                    ("burn", asset, Some(from), None, units)
                 }
+                Some(LedgerEvent::Fee { asset, from, units }) => (
+                    "fee",
+                    asset,
+                    Some(from),
+                    Some(wmall_ledger::fee_pot()),
+                    units,
+                ),
                 _ => {
                     let (module, data) = decode_event(event).unzip();
                     let (name, fields) = variant(data.as_ref().unwrap_or(&Value::Null));
@@ -90,8 +117,9 @@ impl Tables {
     pub(super) fn add_order(&mut self, closed_ms: u64, sale: &OrderDetails) {
         let OrderDetails { order, lines, .. } = sale;
         let charges = sale.charges();
-        let [fee, commission, proceeds, points] =
-            order.payout.map_or([0; 4], |paid| [paid.fee, paid.commission, paid.proceeds, paid.points]);
+        let [fee, commission, proceeds, points] = order.payout.map_or([0; 4], |paid| {
+            [paid.fee, paid.commission, paid.proceeds, paid.points]
+        });
         let row = json!({
             "order_id": order.id, "merchant": order.merchant.address(), "buyer": order.buyer.address(), "state": order.state,
             "placed": order.entered_ms(OrderState::Placed).and_then(timestamp), "closed": timestamp(closed_ms),
@@ -105,7 +133,10 @@ impl Tables {
             let row = json!({ "order_id": order.id, "time": timestamp(change.at_ms), "state": change.state, "note": change.note });
             self.add("order_states", &row);
         }
-        for (line, paid) in lines.iter().zip(charges.shares(lines, |line| line.quantity)) {
+        for (line, paid) in lines
+            .iter()
+            .zip(charges.shares(lines, |line| line.quantity))
+        {
             let row = json!({
                 "order_id": order.id, "sku": line.sku, "product": line.product, "price": line.price,
                 "quantity": line.quantity, "returned": line.returned, "paid": paid,

@@ -19,7 +19,8 @@ struct File {
 impl File {
     fn new(path: &'static str, kind: &'static str, plain: &'static [u8]) -> Self {
         let mut gzip = Vec::new();
-        let read = flate2::read::GzEncoder::new(plain, flate2::Compression::best()).read_to_end(&mut gzip);
+        let read =
+            flate2::read::GzEncoder::new(plain, flate2::Compression::best()).read_to_end(&mut gzip);
         Self {
             path,
             kind,
@@ -51,7 +52,9 @@ static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
 });
 
 pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
-    let file = FILES.iter().find(|file| file.path == path && !request.is_post)?;
+    let file = FILES
+        .iter()
+        .find(|file| file.path == path && !request.is_post)?;
     let head = [
         (header::CONTENT_TYPE, file.kind),
         (header::ETAG, &file.tag),
@@ -59,12 +62,18 @@ pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
         (header::VARY, "accept-encoding"),
     ];
     let canonical = format!("/app/{path}");
-    Some(match file.gzip.as_deref().filter(|_| request.header(header::ACCEPT_ENCODING).contains("gzip")) {
-        _ if request.path != canonical => Redirect::to(&canonical).into_response(),
-        _ if request.header(header::IF_NONE_MATCH) == file.tag => {
-            (StatusCode::NOT_MODIFIED, head).into_response()
-        }
-        Some(gzip) => (head, [(header::CONTENT_ENCODING, "gzip")], gzip).into_response(),
-        None => (head, file.plain).into_response(),
-    })
+    Some(
+        match file
+            .gzip
+            .as_deref()
+            .filter(|_| request.header(header::ACCEPT_ENCODING).contains("gzip"))
+        {
+            _ if request.path != canonical => Redirect::to(&canonical).into_response(),
+            _ if request.header(header::IF_NONE_MATCH) == file.tag => {
+                (StatusCode::NOT_MODIFIED, head).into_response()
+            }
+            Some(gzip) => (head, [(header::CONTENT_ENCODING, "gzip")], gzip).into_response(),
+            None => (head, file.plain).into_response(),
+        },
+    )
 }

@@ -42,10 +42,18 @@ pub(crate) struct App {
 impl App {
     pub(crate) fn new(site: &Site, url: &str) -> Self {
         // Browsers leave out a default port. Passkeys need a host name, so loopback also counts as `localhost`.
-        let url = url.strip_suffix(if url.starts_with("https") { ":443" } else { ":80" }).unwrap_or(url);
+        let url = url
+            .strip_suffix(if url.starts_with("https") {
+                ":443"
+            } else {
+                ":80"
+            })
+            .unwrap_or(url);
         let local = url.split_once("://").and_then(|(scheme, host)| {
-            let address =
-                host.parse::<std::net::SocketAddr>().ok().filter(|address| address.ip().is_loopback())?;
+            let address = host
+                .parse::<std::net::SocketAddr>()
+                .ok()
+                .filter(|address| address.ip().is_loopback())?;
             Some(format!("{scheme}://localhost:{}", address.port()))
         });
         Self {
@@ -57,7 +65,10 @@ impl App {
     }
 
     fn account(&self, request: &Request) -> Result<Option<AccountId>> {
-        let Some(token) = request.header(header::AUTHORIZATION).strip_prefix("Bearer ") else {
+        let Some(token) = request
+            .header(header::AUTHORIZATION)
+            .strip_prefix("Bearer ")
+        else {
             return Ok(None);
         };
         let expired = || PageError {
@@ -83,34 +94,58 @@ impl App {
             .find_map(|origin| check_response(&challenge(origin, nonce), form.text("response")));
         let (account, key) = signer.ok_or_else(|| PageError {
             code: "bad_config",
-            ..invalid(format!("this is not a response to a challenge of {}", self.origins[0]))
-                .hint("Open that URL, or correct the explorer's --url.")
+            ..invalid(format!(
+                "this is not a response to a challenge of {}",
+                self.origins[0]
+            ))
+            .hint("Open that URL, or correct the explorer's --url.")
         })?;
         if !site.chain.signs_for(&key, &account).await? {
             return Err(PageError {
                 code: "wrong_key",
-                ..denied("this key may not sign for the account", "Use its current key.")
+                ..denied(
+                    "this key may not sign for the account",
+                    "Use its current key.",
+                )
             });
         }
-        Ok(json!({ "token": self.seal.close("session", &account.to_string(), now_ms() + SESSION_MS) }))
+        Ok(
+            json!({ "token": self.seal.close("session", &account.to_string(), now_ms() + SESSION_MS) }),
+        )
     }
 
     /// Stores the ciphertext that an order cites, so that nobody can store anything else. An empty body deletes it.
     async fn address(&self, site: &Site, request: &Request, id: u64) -> Result<Value> {
-        let buyer =
-            self.account(request)?.ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+        let buyer = self
+            .account(request)?
+            .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
         let bytes = request.body(MAX_BODY).await?;
-        let found: Option<WholeOrder> = site.chain.mall(Query::Order { id, party: Some(buyer) }).await?;
+        let found: Option<WholeOrder> = site
+            .chain
+            .mall(Query::Order {
+                id,
+                party: Some(buyer),
+            })
+            .await?;
         let order = found
             .map(|found| found.order)
             .filter(|order| order.buyer == buyer)
             .ok_or_else(|| not_found("there is no such order"))?;
-        let delivery = order.delivery.as_ref().ok_or_else(|| invalid("this order has no address"))?;
+        let delivery = order
+            .delivery
+            .as_ref()
+            .ok_or_else(|| invalid("this order has no address"))?;
         match (bytes.is_empty(), order.awaits_shipping()) {
             (true, true) => {
-                return Err(invalid("the order is not shipped, so the shop still needs its address"));
+                return Err(invalid(
+                    "the order is not shipped, so the shop still needs its address",
+                ));
             }
-            (true, false) => drop(site.required_store()?.delete_address(&buyer, delivery).await?),
+            (true, false) => drop(
+                site.required_store()?
+                    .delete_address(&buyer, delivery)
+                    .await?,
+            ),
             (false, true) => {
                 site.required_store()?
                     .put_address(&AddressFile::cited(buyer, delivery, bytes.into())?)
@@ -129,8 +164,9 @@ impl App {
         };
         let service = self.mail.get().ok_or_else(off)?;
         let result = if request.is_post {
-            let caller =
-                self.account(request)?.ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+            let caller = self
+                .account(request)?
+                .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
             let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
             service.serve(caller, call).await
         } else {
@@ -161,7 +197,11 @@ impl App {
             }
             (false, ["descriptions", id]) => {
                 let visit = site.visit(None, false).await?;
-                let file = storefront::offer(&visit, parsed(id)?).await?.product.details.description;
+                let file = storefront::offer(&visit, parsed(id)?)
+                    .await?
+                    .product
+                    .details
+                    .description;
                 Ok(json!(
                     storefront::description_text(
                         &visit,
@@ -178,7 +218,9 @@ impl App {
             (true, ["addresses", order]) => self.address(site, request, parsed(order)?).await,
             (true, ["rpc", index]) => {
                 let call = request.body(MAX_BODY).await?;
-                self.relay.call(&site.chain, parsed(index)?, self.account(request)?, &call).await
+                self.relay
+                    .call(&site.chain, parsed(index)?, self.account(request)?, &call)
+                    .await
             }
             _ => Err(not_found("there is no such page")),
         }
@@ -191,9 +233,16 @@ impl App {
         }
         let result = match path {
             ["mail"] => Box::pin(self.mail(request)).await,
-            _ => Box::pin(self.call(site, request, path)).await.map(|body| (StatusCode::OK, body)),
+            _ => Box::pin(self.call(site, request, path))
+                .await
+                .map(|body| (StatusCode::OK, body)),
         };
         let (status, body) = result.unwrap_or_else(|error| (error.status, error.json()));
-        (status, [(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+        (
+            status,
+            [(header::CONTENT_TYPE, "application/json")],
+            body.to_string(),
+        )
+            .into_response()
     }
 }

@@ -74,25 +74,44 @@ impl Relay {
         account: Option<AccountId>,
         body: &[u8],
     ) -> Result<Value> {
-        let Call { id, method, mut params } = serde_json::from_slice(body).map_err(invalid)?;
-        if !method.strip_prefix("chain_").is_some_and(|name| METHODS.contains(&name)) {
+        let Call {
+            id,
+            method,
+            mut params,
+        } = serde_json::from_slice(body).map_err(invalid)?;
+        if !method
+            .strip_prefix("chain_")
+            .is_some_and(|name| METHODS.contains(&name))
+        {
             return Err(invalid("the explorer does not relay this method"));
         }
         if let ("chain_wait", Some(wait)) = (method.as_str(), params.get_mut(2)) {
             *wait = json!(wait.as_u64().unwrap_or(0).min(MAX_WAIT_MS));
         }
-        let method = format!("{method}@{}", account.map(|account| account.to_string()).unwrap_or_default());
+        let method = format!(
+            "{method}@{}",
+            account
+                .map(|account| account.to_string())
+                .unwrap_or_default()
+        );
         let late = || unavailable("timeout", "the validator does not respond");
-        let connection =
-            tokio::time::timeout(TIMEOUT, self.connection(chain, index)).await.map_err(|_| late())??;
+        let connection = tokio::time::timeout(TIMEOUT, self.connection(chain, index))
+            .await
+            .map_err(|_| late())??;
         // The call outlives a caller that gives up, so that a dead connection is noticed.
         let slot = self.0[index].clone();
-        let place = CALLS.try_acquire().map_err(|_| unavailable("busy", "too many calls are in progress"))?;
+        let place = CALLS
+            .try_acquire()
+            .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
         let call = tokio::spawn(async move {
             let _place = place;
-            let result = tokio::time::timeout(TIMEOUT, connection.request::<Value, _>(&method, params)).await;
+            let result =
+                tokio::time::timeout(TIMEOUT, connection.request::<Value, _>(&method, params))
+                    .await;
             if result.is_err() {
-                slot.lock().await.take_if(|known| Arc::ptr_eq(known, &connection));
+                slot.lock()
+                    .await
+                    .take_if(|known| Arc::ptr_eq(known, &connection));
             }
             result
         });

@@ -30,9 +30,16 @@ pub(crate) struct Balances {
     pub(crate) blocks: Vec<Block>,
 }
 
-pub(crate) async fn balances(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Balances> {
+pub(crate) async fn balances(
+    visit: &Visit<'_>,
+    account: AccountId,
+    query: &Params,
+) -> Result<Balances> {
     let (view, names, path) = (
-        visit.rpc.account(account.into(), query.optional("after")?).await?,
+        visit
+            .rpc
+            .account(account.into(), query.optional("after")?)
+            .await?,
         &visit.names,
         account_path(&account),
     );
@@ -43,12 +50,14 @@ pub(crate) async fn balances(visit: &Visit<'_>, account: AccountId, query: &Para
             _ if names.point() == Some(asset) => Some(holding.balance),
             _ if names.wmall() == Some(asset) => {
                 let book: Book = visit.query("market", json!({ "book": asset })).await?;
-                book.auctions
-                    .last()
-                    .and_then(|last| Price::new(last.price, WMALL_DECIMALS, BPS).proceeds(holding.balance))
+                book.auctions.last().and_then(|last| {
+                    Price::new(last.price, WMALL_DECIMALS, BPS).proceeds(holding.balance)
+                })
             }
             Some(program) => {
-                let rate: Option<Rate> = visit.query("exchange", json!({ "rate": program.merchant })).await?;
+                let rate: Option<Rate> = visit
+                    .query("exchange", json!({ "rate": program.merchant }))
+                    .await?;
                 rate.and_then(|rate| value(&rate, program, holding.balance))
             }
             None => None,
@@ -68,49 +77,96 @@ pub(crate) async fn balances(visit: &Visit<'_>, account: AccountId, query: &Para
         ["asset", "name", "balance", "value", "proof"],
         rows,
     );
-    let more = view.next.map(|after| Block::Links(vec![("more_balances", format!("{path}?after={after}"))]));
+    let more = view
+        .next
+        .map(|after| Block::Links(vec![("more_balances", format!("{path}?after={after}"))]));
     let limit = (assets.len() > BALANCES)
         .then(|| Block::text(tr!("Only the first {} balances are valued.", BALANCES)));
-    Ok(Balances { assets, total, blocks: [table].into_iter().chain(limit).chain(more).collect() })
+    Ok(Balances {
+        assets,
+        total,
+        blocks: [table].into_iter().chain(limit).chain(more).collect(),
+    })
 }
 
 /// Returns the table of an account's newest transactions.
 pub(crate) async fn recent(visit: &Visit<'_>, account: AccountId, rows: u32) -> Result<Vec<Block>> {
-    Ok(history::table(visit, account, (ActivityFilter::default(), rows)).await?.0)
+    Ok(
+        history::table(visit, account, (ActivityFilter::default(), rows))
+            .await?
+            .0,
+    )
 }
 
 /// Returns the labels and paths of a merchant's pages. Any other account has none.
 pub(super) fn tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str, String)> {
-    let Some(program) = visit.names.programs.get(account) else { return Vec::new() };
+    let Some(program) = visit.names.programs.get(account) else {
+        return Vec::new();
+    };
     let path = format!("/merchants/{}", account.address());
     let tabs = [
         ("Overview", path.clone()),
         ("Account", account_path(account)),
         ("Statements", format!("{path}/statements")),
         ("Staff", format!("{path}/staff")),
-        ("Public page", format!("/assets/{}", visit.names.key(program.asset))),
+        (
+            "Public page",
+            format!("/assets/{}", visit.names.key(program.asset)),
+        ),
     ];
     tabs.into_iter()
-        .chain(visit.has_mall().then(|| ("Shop", format!("/shops/{}", account.address()))))
+        .chain(
+            visit
+                .has_mall()
+                .then(|| ("Shop", format!("/shops/{}", account.address()))),
+        )
         .collect()
 }
 
-pub(super) async fn page(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn page(
+    visit: &Visit<'_>,
+    account: AccountId,
+    query: &Params,
+) -> Result<Document> {
     visit.require(Audience::Account(account))?;
-    let (balances, path) = (balances(visit, account, query).await?, account_path(&account));
-    let (table, next) =
-        history::table(visit, account, (history::filter(visit, query).await?, ROWS as u32)).await?;
-    let assets = balances.assets.iter().map(|asset| (visit.names.key(*asset), visit.names.key(*asset)));
+    let (balances, path) = (
+        balances(visit, account, query).await?,
+        account_path(&account),
+    );
+    let (table, next) = history::table(
+        visit,
+        account,
+        (history::filter(visit, query).await?, ROWS as u32),
+    )
+    .await?;
+    let assets = balances
+        .assets
+        .iter()
+        .map(|asset| (visit.names.key(*asset), visit.names.key(*asset)));
     let fields = [
-        Field::select("asset", "Asset", [(String::new(), "All".into())].into_iter().chain(assets)),
-        Field::select("direction", "Direction", [("", "Both"), ("in", "In"), ("out", "Out")]),
+        Field::select(
+            "asset",
+            "Asset",
+            [(String::new(), "All".into())].into_iter().chain(assets),
+        ),
+        Field::select(
+            "direction",
+            "Direction",
+            [("", "Both"), ("in", "In"), ("out", "Out")],
+        ),
         Field::new("date", "from", "First day"),
         Field::new("date", "to", "Last day"),
     ];
     let links = [
         (!query.text("before").is_empty()).then(|| ("newest", query.url(&path, &[("before", "")]))),
         next.map(|before| ("older", query.url(&path, &[("before", &before)]))),
-        Some(("export_csv", query.url(&format!("{path}/history.csv"), &[("before", ""), ("format", "")]))),
+        Some((
+            "export_csv",
+            query.url(
+                &format!("{path}/history.csv"),
+                &[("before", ""), ("format", "")],
+            ),
+        )),
     ];
     let history = [
         vec![query.filter(&path, fields, "Filter")],
@@ -118,11 +174,18 @@ pub(super) async fn page(visit: &Visit<'_>, account: AccountId, query: &Params) 
         vec![Block::Links(links.into_iter().flatten().collect())],
     ]
     .concat();
-    let facts =
-        vec![("address", cells::id(account.address())), ("total_value", cells::point(balances.total))];
-    Ok(Document::new(visit.names.name(&account).map_or("Account".into(), |name| tr!("Account of {}", name)))
-        .tabs(tabs(visit, &account))
-        .section("", [Block::Facts(facts)])
-        .section("Balances", balances.blocks)
-        .section("History", history))
+    let facts = vec![
+        ("address", cells::id(account.address())),
+        ("total_value", cells::point(balances.total)),
+    ];
+    Ok(Document::new(
+        visit
+            .names
+            .name(&account)
+            .map_or("Account".into(), |name| tr!("Account of {}", name)),
+    )
+    .tabs(tabs(visit, &account))
+    .section("", [Block::Facts(facts)])
+    .section("Balances", balances.blocks)
+    .section("History", history))
 }

@@ -40,32 +40,49 @@ pub(super) struct Market {
 
 impl Market {
     pub(super) async fn of(visit: &Visit<'_>, program: &Program) -> Result<Self> {
-        let rate: Option<Rate> = visit.query("exchange", json!({ "rate": program.merchant })).await?;
-        let supply = visit.names.assets.get(&program.asset).map_or(0, |asset| asset.supply);
+        let rate: Option<Rate> = visit
+            .query("exchange", json!({ "rate": program.merchant }))
+            .await?;
+        let supply = visit
+            .names
+            .assets
+            .get(&program.asset)
+            .map_or(0, |asset| asset.supply);
         let liability = rate.as_ref().and_then(|rate| value(rate, program, supply));
         Ok(Self {
             rate,
             liability,
-            deposit: visit.query("settlement", json!({ "deposit": program.merchant })).await?,
+            deposit: visit
+                .query("settlement", json!({ "deposit": program.merchant }))
+                .await?,
         })
     }
 
     pub(super) fn price(&self) -> Cell {
-        self.rate.as_ref().map_or_else(none, |rate| price_cell(rate.at(now_ms()).price))
+        self.rate
+            .as_ref()
+            .map_or_else(none, |rate| price_cell(rate.at(now_ms()).price))
     }
 
     pub(super) fn balance(&self) -> Cell {
-        self.deposit.as_ref().map_or_else(none, |deposit| cells::point(deposit.open.closing))
+        self.deposit
+            .as_ref()
+            .map_or_else(none, |deposit| cells::point(deposit.open.closing))
     }
 
     /// The deposit as a share of the outstanding points' value. JSON has it in basis points.
     pub(super) fn coverage(&self) -> Cell {
-        let Some((deposit, liability)) = self.deposit.as_ref().zip(self.liability.filter(|value| *value > 0))
+        let Some((deposit, liability)) = self
+            .deposit
+            .as_ref()
+            .zip(self.liability.filter(|value| *value > 0))
         else {
             return Cell::new("–", serde_json::Value::Null).class("number");
         };
-        let bps = u64::try_from(u128::from(deposit.open.closing) * u128::from(BPS) / u128::from(liability))
-            .unwrap_or(u64::MAX);
+        let bps = u64::try_from(
+            u128::from(deposit.open.closing) * u128::from(BPS) / u128::from(liability),
+        )
+        .unwrap_or(u64::MAX);
         Cell::new(percent(if bps >= BPS { bps - bps % 100 } else { bps }), bps).class("number")
     }
 
@@ -73,14 +90,23 @@ impl Market {
     pub(super) fn notices(&self, visit: &Visit<'_>, program: &Program) -> Vec<Block> {
         let member = visit.names.members.get(&program.merchant);
         let obstacle = member.and_then(|member| obstacle(member, self.deposit.as_ref(), now_ms()));
-        let expiry =
-            self.rate.as_ref().map(|rate| rate.at(now_ms()).until_ms).filter(|until| *until <= now_ms());
-        let due =
-            self.deposit.as_ref().and_then(|deposit| deposit.cover_by_ms).filter(|_| obstacle.is_none());
+        let expiry = self
+            .rate
+            .as_ref()
+            .map(|rate| rate.at(now_ms()).until_ms)
+            .filter(|until| *until <= now_ms());
+        let due = self
+            .deposit
+            .as_ref()
+            .and_then(|deposit| deposit.cover_by_ms)
+            .filter(|_| obstacle.is_none());
         let all = [
             obstacle.map(|code| sentence(&wmall_chain_runtime::explain(code))),
             due.map(|by| {
-                tr!("The deposit is below its requirement, and must be covered by {} UTC.", show_time(by))
+                tr!(
+                    "The deposit is below its requirement, and must be covered by {} UTC.",
+                    show_time(by)
+                )
             }),
             expiry.map(|until| tr!("The rate expired on {} UTC.", show_time(until))),
         ];
@@ -119,7 +145,9 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
 /// Returns the chart and the table of the last 100 postings. A change that was replaced while pending is left out.
 async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     if visit.status.first_indexed.is_none() {
-        return Ok(vec![Block::text("No validator keeps a transaction index, so there is no history.")]);
+        return Ok(vec![Block::text(
+            "No validator keeps a transaction index, so there is no history.",
+        )]);
     }
     let mut prices: Vec<(u64, u64, Receipt)> = Vec::new();
     for entry in visit
@@ -131,12 +159,17 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
         .rev()
     {
         let receipt: Receipt = decode(&entry.receipt.0)?;
-        let Some(Event::Rate { current, next, .. }) = Event::of(&receipt).last() else { continue };
+        let Some(Event::Rate { current, next, .. }) = Event::of(&receipt).last() else {
+            continue;
+        };
         prices.retain(|(from_ms, ..)| {
             *from_ms <= current.from_ms || next.is_some_and(|next| next.from_ms == *from_ms)
         });
         for posted in [current].into_iter().chain(next) {
-            if prices.last().is_none_or(|(from_ms, ..)| *from_ms < posted.from_ms) {
+            if prices
+                .last()
+                .is_none_or(|(from_ms, ..)| *from_ms < posted.from_ms)
+            {
                 prices.push((posted.from_ms, posted.price, receipt.clone()));
             }
         }
@@ -148,10 +181,21 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     let points = prices
         .iter()
         .map(|(from_ms, price, _)| (*from_ms, *price as f64 / 10f64.powi(PRICE_DECIMALS.into())));
-    let (series, span_ms) = (vec![(word("rate"), points.collect())], (first.0, end + (end - first.0) / 10));
-    let rows = prices.iter().rev().take(10).map(|(from_ms, price, receipt)| {
-        [cells::time(*from_ms), cells::transaction(receipt.id), price_cell(*price)]
-    });
+    let (series, span_ms) = (
+        vec![(word("rate"), points.collect())],
+        (first.0, end + (end - first.0) / 10),
+    );
+    let rows = prices
+        .iter()
+        .rev()
+        .take(10)
+        .map(|(from_ms, price, receipt)| {
+            [
+                cells::time(*from_ms),
+                cells::transaction(receipt.id),
+                price_cell(*price),
+            ]
+        });
     Ok(vec![
         Block::Chart(Plot {
             key: "rate_history",
@@ -167,7 +211,10 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
 fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Document {
     let names = &visit.names;
     let gateways = backing.gateways.iter().map(|gateway| {
-        let proof = cells::link("File", format!("/members/{}/proof", gateway.account.address()));
+        let proof = cells::link(
+            "File",
+            format!("/members/{}/proof", gateway.account.address()),
+        );
         [
             names.account_cell(&gateway.account),
             cells::point(gateway.attested),
@@ -176,34 +223,56 @@ fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Documen
         ]
     });
     let columns = ["gateway", "attested", "being_withdrawn", "proof"];
-    let money = Block::table(("gateways", "No gateway has attested money."), columns, gateways);
-    page.section("Backed by money", [money]).section("Backed by the basket", [basket(visit)])
+    let money = Block::table(
+        ("gateways", "No gateway has attested money."),
+        columns,
+        gateways,
+    );
+    page.section("Backed by money", [money])
+        .section("Backed by the basket", [basket(visit)])
 }
 
 pub(super) fn basket(visit: &Visit<'_>) -> Block {
-    let rows = visit.names.backing.iter().flat_map(|backing| &backing.basket).map(|valued| {
-        let (listing, names) = (valued.listing, &visit.names);
-        [
-            names.asset_cell(listing.asset),
-            if valued.value < listing.minted {
-                badge("underbacked", "danger")
-            } else {
-                badge("covered", "stable")
-            },
-            names.amount_cell(listing.asset, listing.points),
-            cells::point(valued.value),
-            cells::point(listing.minted),
-            cells::point(listing.ceiling),
-            Cell::new(percent(listing.haircut_bps.into()), listing.haircut_bps).class("number"),
-            cells::link("File", format!("/assets/{}/proof", listing.asset)),
-        ]
-    });
-    let columns = ["asset", "state", "points", "value", "minted", "ceiling", "haircut", "proof"];
-    Block::table(("basket", "The council has not listed any points in the basket."), columns, rows)
+    let rows = visit
+        .names
+        .backing
+        .iter()
+        .flat_map(|backing| &backing.basket)
+        .map(|valued| {
+            let (listing, names) = (valued.listing, &visit.names);
+            [
+                names.asset_cell(listing.asset),
+                if valued.value < listing.minted {
+                    badge("underbacked", "danger")
+                } else {
+                    badge("covered", "stable")
+                },
+                names.amount_cell(listing.asset, listing.points),
+                cells::point(valued.value),
+                cells::point(listing.minted),
+                cells::point(listing.ceiling),
+                Cell::new(percent(listing.haircut_bps.into()), listing.haircut_bps).class("number"),
+                cells::link("File", format!("/assets/{}/proof", listing.asset)),
+            ]
+        });
+    let columns = [
+        "asset", "state", "points", "value", "minted", "ceiling", "haircut", "proof",
+    ];
+    Block::table(
+        (
+            "basket",
+            "The council has not listed any points in the basket.",
+        ),
+        columns,
+        rows,
+    )
 }
 
 pub(super) fn find<'a>(visit: &'a Visit<'_>, name: &str) -> Result<&'a Asset> {
-    visit.names.find(name).ok_or_else(|| not_found("there is no such asset"))
+    visit
+        .names
+        .find(name)
+        .ok_or_else(|| not_found("there is no such asset"))
 }
 
 pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
@@ -211,23 +280,52 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
     let (program, key) = (names.program_of(asset.id), names.key(asset.id));
     let mut figures = vec![("supply", names.amount_cell(asset.id, asset.supply))];
     let mut facts = vec![
-        ("issuer", names.account_cell(&program.map_or(asset.issuer, |program| program.merchant))),
+        (
+            "issuer",
+            names.account_cell(&program.map_or(asset.issuer, |program| program.merchant)),
+        ),
         ("decimals", cells::count(asset.decimals.into())),
         ("asset_id", cells::count(asset.id.0.into())),
     ];
     let mut links = vec![("proof_file", format!("/assets/{key}/proof"))];
     links.extend(
-        visit.viewer.may_see(Audience::Auditors).then(|| ("holders", format!("/assets/{key}/holders"))),
+        visit
+            .viewer
+            .may_see(Audience::Auditors)
+            .then(|| ("holders", format!("/assets/{key}/holders"))),
     );
-    links.extend(visit.is_traded(asset.id).then(|| ("order_book", format!("/market/{key}"))));
-    let page = Document::new(if asset.name == key { key } else { format!("{} ({key})", asset.name) });
+    links.extend(
+        visit
+            .is_traded(asset.id)
+            .then(|| ("order_book", format!("/market/{key}"))),
+    );
+    let page = Document::new(if asset.name == key {
+        key
+    } else {
+        format!("{} ({key})", asset.name)
+    });
     let Some(program) = program else {
-        let backing = names.backing.as_ref().filter(|backing| backing.asset == asset.id);
+        let backing = names
+            .backing
+            .as_ref()
+            .filter(|backing| backing.asset == asset.id);
         figures.extend(backing.into_iter().flat_map(|all| {
-            [("backed_by_money", cells::point(all.money)), ("backed_by_points", cells::point(all.minted))]
+            [
+                ("backed_by_money", cells::point(all.money)),
+                ("backed_by_points", cells::point(all.minted)),
+            ]
         }));
-        let page = page.section("", [Block::Figures(figures), Block::Facts(facts), Block::Links(links)]);
-        return Ok(backing.into_iter().fold(page, |page, backing| with_backing(visit, page, backing)));
+        let page = page.section(
+            "",
+            [
+                Block::Figures(figures),
+                Block::Facts(facts),
+                Block::Links(links),
+            ],
+        );
+        return Ok(backing
+            .into_iter()
+            .fold(page, |page, backing| with_backing(visit, page, backing)));
     };
     let market = Market::of(visit, program).await?;
     figures.extend([
@@ -236,10 +334,22 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         ("coverage", market.coverage()),
     ]);
     facts.push(("issuer_address", cells::id(program.merchant.address())));
-    facts.push(("under_member_numbers", names.amount_cell(asset.id, program.held)));
+    facts.push((
+        "under_member_numbers",
+        names.amount_cell(asset.id, program.held),
+    ));
     facts.push(("customer_debts", names.amount_cell(asset.id, program.debt)));
-    facts.extend(market.liability.map(|value| ("value_of_supply", cells::point(value))));
-    facts.extend(market.deposit.as_ref().map(|deposit| ("required_deposit", cells::point(deposit.required))));
+    facts.extend(
+        market
+            .liability
+            .map(|value| ("value_of_supply", cells::point(value))),
+    );
+    facts.extend(
+        market
+            .deposit
+            .as_ref()
+            .map(|deposit| ("required_deposit", cells::point(deposit.required))),
+    );
     if let Some(rate) = &market.rate {
         facts.extend([
             ("fee_mode", Cell::text(name_of(rate.mode))),
@@ -247,13 +357,19 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         ]);
     }
     if visit.viewer.may_see(Audience::Account(program.merchant)) {
-        links.push(("merchant_console", format!("/merchants/{}", program.merchant.address())));
+        links.push((
+            "merchant_console",
+            format!("/merchants/{}", program.merchant.address()),
+        ));
     }
     let meaning = Block::text(
         "Coverage is the merchant's deposit as a share of the value of all its outstanding points.",
     );
-    let head = [market.notices(visit, program), vec![Block::Figures(figures), meaning, Block::Links(links)]]
-        .concat();
+    let head = [
+        market.notices(visit, program),
+        vec![Block::Figures(figures), meaning, Block::Links(links)],
+    ]
+    .concat();
     Ok(page
         .section("", head)
         .half("Details", [Block::Facts(facts)])
@@ -264,18 +380,37 @@ pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Re
     visit.require(Audience::Auditors)?;
     let asset = find(visit, name)?;
     let key = visit.names.key(asset.id);
-    let mut page = visit.rpc.holders(asset.id.0, query.optional("after")?).await?;
-    page.holders.sort_by_key(|holder| std::cmp::Reverse(holder.balance));
-    let listed = page.holders.iter().map(|holder| holder.balance).fold(0, u64::saturating_add);
-    let amount = |units| visit.names.amount_cell(asset.id, units);
-    let rows = page
+    let mut page = visit
+        .rpc
+        .holders(asset.id.0, query.optional("after")?)
+        .await?;
+    page.holders
+        .sort_by_key(|holder| std::cmp::Reverse(holder.balance));
+    let listed = page
         .holders
         .iter()
-        .map(|holder| [visit.account(&AccountId(holder.account.0)), amount(holder.balance)]);
-    let more = page.next.map(|after| ("more", format!("/assets/{key}/holders?after={after}")));
+        .map(|holder| holder.balance)
+        .fold(0, u64::saturating_add);
+    let amount = |units| visit.names.amount_cell(asset.id, units);
+    let rows = page.holders.iter().map(|holder| {
+        [
+            visit.account(&AccountId(holder.account.0)),
+            amount(holder.balance),
+        ]
+    });
+    let more = page
+        .next
+        .map(|after| ("more", format!("/assets/{key}/holders?after={after}")));
     let blocks = [
-        Block::Figures(vec![("supply", amount(asset.supply)), ("on_this_page", amount(listed))]),
-        Block::table(("holders", "This page has no holders."), ["account", "balance"], rows),
+        Block::Figures(vec![
+            ("supply", amount(asset.supply)),
+            ("on_this_page", amount(listed)),
+        ]),
+        Block::table(
+            ("holders", "This page has no holders."),
+            ["account", "balance"],
+            rows,
+        ),
         Block::Links(more.into_iter().collect()),
         Block::text(
             "Each page is sorted by balance. An account is listed once it has received the asset in an indexed block.",

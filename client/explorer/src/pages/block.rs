@@ -32,7 +32,11 @@ type Contents = BTreeMap<TransactionId, (Receipt, Option<Transaction>)>;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 pub(super) fn stage(is_final: bool) -> Cell {
-    if is_final { badge("final", "stable") } else { badge("ordered", "warning") }
+    if is_final {
+        badge("final", "stable")
+    } else {
+        badge("ordered", "warning")
+    }
 }
 
 /// Finds the sealed or tail segment that has a block, and the disks that hold it.
@@ -41,9 +45,14 @@ async fn place(
     chain: &ChainId,
     height: Sequence,
 ) -> std::result::Result<Vec<Block>, Failure> {
-    for (kind, bucket) in [(Kind::Segment, long_bucket(chain)?), (Kind::Tail, short_bucket(chain)?)] {
+    for (kind, bucket) in [
+        (Kind::Segment, long_bucket(chain)?),
+        (Kind::Tail, short_bucket(chain)?),
+    ] {
         let after = Some(ArchiveName::before(kind, height)?);
-        let (objects, _) = store.list(bucket.clone(), kind.prefix().into(), after, 16).await?;
+        let (objects, _) = store
+            .list(bucket.clone(), kind.prefix().into(), after, 16)
+            .await?;
         let mut names = objects
             .iter()
             .filter_map(|object| Some((object.name.as_str().parse::<ArchiveName>().ok()?, object)));
@@ -52,8 +61,15 @@ async fn place(
         else {
             continue;
         };
-        let (manifest, pool) = store.manifest(&Source::Object(bucket.clone(), object.name.clone())).await?;
-        let grade = store.file_grades(name.file, manifest.chunks().len() as u64).await?.now.worst().as_str();
+        let (manifest, pool) = store
+            .manifest(&Source::Object(bucket.clone(), object.name.clone()))
+            .await?;
+        let grade = store
+            .file_grades(name.file, manifest.chunks().len() as u64)
+            .await?
+            .now
+            .worst()
+            .as_str();
         let mut disks = BTreeMap::<_, [u64; 2]>::new();
         for chunk in manifest.chunks().iter().take(CHUNKS) {
             for piece in store
@@ -67,38 +83,66 @@ async fn place(
                     [usize::from(piece.state != PieceState::Live)] += 1;
             }
         }
-        let kind = if kind == Kind::Segment { "sealed" } else { "tail" };
+        let kind = if kind == Kind::Segment {
+            "sealed"
+        } else {
+            "tail"
+        };
         let facts = vec![
             ("redundancy", badge(grade, grade)),
-            ("segment", Cell::text(tr!("{}, blocks {} to {}", kind, name.first, name.last))),
+            (
+                "segment",
+                Cell::text(tr!("{}, blocks {} to {}", kind, name.first, name.last)),
+            ),
             ("bucket", cells::id(bucket)),
             ("cid", cells::id(name.file)),
             ("chunks", count(manifest.chunks().len() as u64)),
         ];
         let rows = disks.into_iter().map(|((node, disk), [live, other])| {
-            [Cell::text(node), Cell::text(disk), count(live), count(other)]
+            [
+                Cell::text(node),
+                Cell::text(disk),
+                count(live),
+                count(other),
+            ]
         });
-        let table = Block::table(("disks", ""), ["node", "disk", "live_pieces", "unavailable_pieces"], rows);
+        let table = Block::table(
+            ("disks", ""),
+            ["node", "disk", "live_pieces", "unavailable_pieces"],
+            rows,
+        );
         let limit = (manifest.chunks().len() > CHUNKS)
             .then(|| Block::text(tr!("The table covers the first {} chunks.", CHUNKS)));
-        return Ok([Block::Facts(facts), table].into_iter().chain(limit).collect());
+        return Ok([Block::Facts(facts), table]
+            .into_iter()
+            .chain(limit)
+            .collect());
     }
-    Ok(vec![Block::text("The validators have not archived this block yet.")])
+    Ok(vec![Block::text(
+        "The validators have not archived this block yet.",
+    )])
 }
 
 async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
     let genesis = visit.site.chain.genesis();
     match &visit.site.store {
         _ if genesis.archive.is_none() => {
-            vec![Block::text("This chain has no archive: its blocks stay on the validators.")]
+            vec![Block::text(
+                "This chain has no archive: its blocks stay on the validators.",
+            )]
         }
         None => vec![Block::text(
             "The configuration has no identity for the store, so the block's disks are not known here.",
         )],
         Some(store) => {
-            match tokio::time::timeout(STORE_TIMEOUT, place(store, &genesis.id(), Sequence(height))).await {
+            match tokio::time::timeout(STORE_TIMEOUT, place(store, &genesis.id(), Sequence(height)))
+                .await
+            {
                 Ok(Ok(blocks)) => blocks,
-                Ok(Err(why)) => vec![Block::Notice(tr!("The store cannot locate the block: {}.", why))],
+                Ok(Err(why)) => vec![Block::Notice(tr!(
+                    "The store cannot locate the block: {}.",
+                    why
+                ))],
                 Err(_) => vec![Block::Notice("The store does not respond.".into())],
             }
         }
@@ -107,9 +151,15 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
 
 /// Returns a final block's receipts with their transactions. A token with a restricted role gets none.
 async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
-    let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0).ok()?.block;
-    let all = block.batches.iter().flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
-    let mut all = BTreeMap::from_iter(all.map(|transaction| (transaction.unsigned.id(), transaction)));
+    let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0)
+        .ok()?
+        .block;
+    let all = block
+        .batches
+        .iter()
+        .flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
+    let mut all =
+        BTreeMap::from_iter(all.map(|transaction| (transaction.unsigned.id(), transaction)));
     Some(
         block
             .receipts
@@ -124,9 +174,19 @@ async fn some_contents(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Conte
     let fetch = |id: TransactionId| async move {
         let view = visit.rpc.transaction(id.into()).await.ok()?;
         let receipt = decode::<FinalReceipt>(&view.proof?.0).ok()?.receipt;
-        Some((id, (receipt, view.transaction.and_then(|bytes| decode(&bytes.0).ok()))))
+        Some((
+            id,
+            (
+                receipt,
+                view.transaction.and_then(|bytes| decode(&bytes.0).ok()),
+            ),
+        ))
     };
-    let found: Vec<_> = stream::iter(ids.to_vec()).map(fetch).buffered(8).collect().await;
+    let found: Vec<_> = stream::iter(ids.to_vec())
+        .map(fetch)
+        .buffered(8)
+        .collect()
+        .await;
     found.into_iter().collect()
 }
 
@@ -149,7 +209,9 @@ pub(super) async fn summaries(
         let Some((receipt, transaction)) = contents.as_ref().and_then(|all| all.get(&id)) else {
             return [cells::transaction(id), cells::none()];
         };
-        let unsigned = transaction.as_ref().map(|transaction| &transaction.unsigned);
+        let unsigned = transaction
+            .as_ref()
+            .map(|transaction| &transaction.unsigned);
         let text = match (visit.viewer.sight(unsigned, Some(receipt)), unsigned) {
             (Sight::Nothing, _) => {
                 return [
@@ -159,7 +221,9 @@ pub(super) async fn summaries(
             }
             (Sight::OwnPart, _) => words::effects(&visit.names, &visit.viewer.own_part(receipt)),
             (Sight::Whole, None) => words::effects(&visit.names, receipt),
-            (Sight::Whole, Some(unsigned)) => words::action(&visit.names, &unsigned.body, Some(receipt)),
+            (Sight::Whole, Some(unsigned)) => {
+                words::action(&visit.names, &unsigned.body, Some(receipt))
+            }
         };
         [cells::transaction(id), cells::words(text)]
     });
@@ -167,10 +231,21 @@ pub(super) async fn summaries(
 }
 
 pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
-    let (block, path) = (visit.rpc.block(Some(height)).await?, format!("/blocks/{height}"));
-    let (ids, links) = paged(block.transactions.iter().map(|id| TransactionId(id.0)), &path, query)?;
+    let (block, path) = (
+        visit.rpc.block(Some(height)).await?,
+        format!("/blocks/{height}"),
+    );
+    let (ids, links) = paged(
+        block.transactions.iter().map(|id| TransactionId(id.0)),
+        &path,
+        query,
+    )?;
     let rows = summaries(visit, &block, ids).await;
-    let table = Block::table(("transactions", "This block has no transactions."), ["id", "summary"], rows);
+    let table = Block::table(
+        ("transactions", "This block has no transactions."),
+        ["id", "summary"],
+        rows,
+    );
     let facts = vec![
         ("height", count(height)),
         ("stage", stage(block.is_final)),
@@ -183,10 +258,18 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
     let related = [
         (height > 1).then(|| ("previous_block", format!("/blocks/{}", height - 1))),
         (height < visit.status.height).then(|| ("next_block", format!("/blocks/{}", height + 1))),
-        block.is_final.then(|| ("proof_file", format!("{path}/proof"))),
+        block
+            .is_final
+            .then(|| ("proof_file", format!("{path}/proof"))),
     ];
     Ok(Document::new(tr!("Block {}", grouped(height, 0)))
-        .section("", [Block::Facts(facts), Block::Links(related.into_iter().flatten().collect())])
+        .section(
+            "",
+            [
+                Block::Facts(facts),
+                Block::Links(related.into_iter().flatten().collect()),
+            ],
+        )
         .section("Transactions", [table, links])
         .section("Place in the store", in_store(visit, height).await))
 }

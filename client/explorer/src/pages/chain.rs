@@ -25,7 +25,11 @@ async fn newest(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Result<Vec<B
     let mut all = Vec::<BlockView>::new();
     while last > 0
         && all.len() < SCANNED
-        && all.iter().filter(|block| !block.transactions.is_empty()).count() < wanted
+        && all
+            .iter()
+            .filter(|block| !block.transactions.is_empty())
+            .count()
+            < wanted
     {
         let count = last.min(all.len().max(wanted).min(100) as u64);
         last -= count;
@@ -66,20 +70,32 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
 
 /// Adds the table of blocks. People see neighbouring empty blocks as one row, and JSON has each block.
 fn with_blocks(page: Document, title: &str, all: &[BlockView], rows: usize) -> Document {
-    let folded = all.chunk_by(|one, other| one.transactions.is_empty() && other.transactions.is_empty());
-    table(all.chunks(1).take(rows))
-        .into_iter()
-        .fold(page.section(title, table(folded.take(rows))), Document::with_data)
+    let folded =
+        all.chunk_by(|one, other| one.transactions.is_empty() && other.transactions.is_empty());
+    table(all.chunks(1).take(rows)).into_iter().fold(
+        page.section(title, table(folded.take(rows))),
+        Document::with_data,
+    )
 }
 
 async fn transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
     let mut rows = Vec::new();
     for block in blocks {
-        let ids = block.transactions.iter().rev().take(RECENT - rows.len()).map(|id| TransactionId(id.0));
+        let ids = block
+            .transactions
+            .iter()
+            .rev()
+            .take(RECENT - rows.len())
+            .map(|id| TransactionId(id.0));
         let found = summaries(visit, block, ids.collect()).await.into_iter();
-        rows.extend(
-            found.map(|[id, summary]| [id, summary, cells::block(block.height), cells::time(block.time_ms)]),
-        );
+        rows.extend(found.map(|[id, summary]| {
+            [
+                id,
+                summary,
+                cells::block(block.height),
+                cells::time(block.time_ms),
+            ]
+        }));
     }
     Block::table(
         ("transactions", "The recent blocks have no transactions."),
@@ -90,15 +106,24 @@ async fn transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
 
 fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
     let Some(status) = status else {
-        return [Cell::text(address), badge("not responding", "danger"), none(), none(), none()];
+        return [
+            Cell::text(address),
+            badge("not responding", "danger"),
+            none(),
+            none(),
+            none(),
+        ];
     };
     let grade = match status.state.as_str() {
         "active" | "watching" => "stable",
         "diverged" | "forked" => "danger",
         _ => "warning",
     };
-    let connected =
-        Cell::new(tr!("{} of {}", status.connected, status.validators), status.connected).class("number");
+    let connected = Cell::new(
+        tr!("{} of {}", status.connected, status.validators),
+        status.connected,
+    )
+    .class("number");
     [
         Cell::text(&status.name),
         badge(&status.state, grade),
@@ -112,35 +137,81 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
     let status = &visit.status;
     let age = now_ms().saturating_sub(status.block_time_ms);
     let age = span(age);
-    let age = age
-        .split_once(' ')
-        .map_or(age.clone(), |(count, unit)| fill(&format!("{{}} {unit}"), &[count.into()]));
-    let lag = if visit.lag == 0 { tr!("up to date") } else { tr!("{} blocks behind", visit.lag) };
+    let age = age.split_once(' ').map_or(age.clone(), |(count, unit)| {
+        fill(&format!("{{}} {unit}"), &[count.into()])
+    });
+    let lag = if visit.lag == 0 {
+        tr!("up to date")
+    } else {
+        tr!("{} blocks behind", visit.lag)
+    };
     let figures = vec![
-        ("final_height", if status.final_height == 0 { count(0) } else { cells::block(status.final_height) }),
-        ("last_block", Cell::new(tr!("{} ago", age), status.block_time_ms)),
-        ("this_view", Cell::new(lag, json!({ "lag_blocks": visit.lag, "validator": status.name }))),
+        (
+            "final_height",
+            if status.final_height == 0 {
+                count(0)
+            } else {
+                cells::block(status.final_height)
+            },
+        ),
+        (
+            "last_block",
+            Cell::new(tr!("{} ago", age), status.block_time_ms),
+        ),
+        (
+            "this_view",
+            Cell::new(
+                lag,
+                json!({ "lag_blocks": visit.lag, "validator": status.name }),
+            ),
+        ),
         (
             "validators_connected",
-            Cell::new(tr!("{} of {}", status.connected, status.validators), status.connected),
+            Cell::new(
+                tr!("{} of {}", status.connected, status.validators),
+                status.connected,
+            ),
         ),
         ("epoch", count(status.epoch)),
         ("waiting_transactions", count(status.pool)),
     ];
-    let columns = ["validator", "state", "final_height", "archived_height", "connected"];
+    let columns = [
+        "validator",
+        "state",
+        "final_height",
+        "archived_height",
+        "connected",
+    ];
     let validators = visit.site.statuses().into_iter().map(validator);
-    let validators =
-        Block::table(("validators", "The validators have not responded yet."), columns, validators);
+    let validators = Block::table(
+        ("validators", "The validators have not responded yet."),
+        columns,
+        validators,
+    );
     let blocks = newest(visit, status.height, RECENT).await?;
     let page = Document::new("Chain")
         .live()
-        .section("", [Block::Figures(figures), Block::Facts(vec![("chain_id", cells::id(status.chain))])])
+        .section(
+            "",
+            [
+                Block::Figures(figures),
+                Block::Facts(vec![("chain_id", cells::id(status.chain))]),
+            ],
+        )
         .section("Recent transactions", [transactions(visit, &blocks).await]);
     Ok(with_blocks(page, "Recent blocks", &blocks, RECENT).section("Validators", [validators]))
 }
 
 pub(super) async fn blocks(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let last =
-        query.optional::<u64>("before")?.unwrap_or(u64::MAX).saturating_sub(1).min(visit.status.height);
-    Ok(with_blocks(Document::new("Blocks"), "", &newest(visit, last, ROWS).await?, ROWS))
+    let last = query
+        .optional::<u64>("before")?
+        .unwrap_or(u64::MAX)
+        .saturating_sub(1)
+        .min(visit.status.height);
+    Ok(with_blocks(
+        Document::new("Blocks"),
+        "",
+        &newest(visit, last, ROWS).await?,
+        ROWS,
+    ))
 }

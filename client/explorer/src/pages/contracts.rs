@@ -15,11 +15,20 @@ use crate::site::Visit;
 const ROWS: usize = 50;
 
 fn state(contract: &Contract) -> Cell {
-    badge(contract.state(), if contract.is_enabled { "stable" } else { "danger" })
+    badge(
+        contract.state(),
+        if contract.is_enabled {
+            "stable"
+        } else {
+            "danger"
+        },
+    )
 }
 
 async fn from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
-    visit.query("contracts", json!({ "contracts": { "from": id } })).await
+    visit
+        .query("contracts", json!({ "contracts": { "from": id } }))
+        .await
 }
 
 pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -37,7 +46,9 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         ["id", "name", "owner", "state"],
         rows,
     );
-    let next = all.get(ROWS).map(|one| ("next", format!("/contracts?from={}", one.id)));
+    let next = all
+        .get(ROWS)
+        .map(|one| ("next", format!("/contracts?from={}", one.id)));
     Ok(Document::new("Contracts").section("", [table, Block::Links(Vec::from_iter(next))]))
 }
 
@@ -52,9 +63,19 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
         ("owner", visit.account(&one.owner)),
         ("account", cells::id(account_of(id).address())),
         ("code_hash", cells::id(Hex(one.code))),
-        ("methods", Cell::new(one.methods.join(", "), one.methods.clone()).class("words")),
+        (
+            "methods",
+            Cell::new(one.methods.join(", "), one.methods.clone()).class("words"),
+        ),
     ]);
-    let call = visit.forms(if one.is_enabled { &["call_contract"] } else { &[] }, &format!("?contract={id}"));
+    let call = visit.forms(
+        if one.is_enabled {
+            &["call_contract"]
+        } else {
+            &[]
+        },
+        &format!("?contract={id}"),
+    );
     let page = Document::new(tr!("Contract {}: {}", id, one.name)).section("", [facts, call]);
     if !visit.viewer.may_see(Audience::Account(one.owner)) {
         return Ok(page);
@@ -66,9 +87,15 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
         .and_then(|key| String::from_utf8(key).ok());
     let after = after.filter(|key| !key.is_empty());
     let slots: Vec<Slot> = visit
-        .query("contracts", json!({ "slots": { "contract": id, "owner": one.owner, "after": after } }))
+        .query(
+            "contracts",
+            json!({ "slots": { "contract": id, "owner": one.owner, "after": after } }),
+        )
         .await?;
-    let rows = slots.iter().take(ROWS).map(|slot| [cells::words(&slot.key), cells::words(&slot.value)]);
+    let rows = slots
+        .iter()
+        .take(ROWS)
+        .map(|slot| [cells::words(&slot.key), cells::words(&slot.value)]);
     let next = (slots.len() > ROWS).then(|| {
         (
             "next",
@@ -78,7 +105,10 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
             ),
         )
     });
-    let table =
-        Block::table(("slots", "The contract has stored nothing."), ["stored_key", "stored_value"], rows);
+    let table = Block::table(
+        ("slots", "The contract has stored nothing."),
+        ["stored_key", "stored_value"],
+        rows,
+    );
     Ok(page.section("Storage", [table, Block::Links(Vec::from_iter(next))]))
 }

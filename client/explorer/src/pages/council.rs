@@ -30,10 +30,23 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
         let program = visit.names.programs.get(&member.account);
         [
             visit.account(&member.account),
-            Cell::new(Vec::from_iter(member.roles.iter().map(name_of)).join(", "), json!(member.roles)),
-            badge(&name_of(member.status), if member.status == Status::Active { "stable" } else { "danger" }),
+            Cell::new(
+                Vec::from_iter(member.roles.iter().map(name_of)).join(", "),
+                json!(member.roles),
+            ),
+            badge(
+                &name_of(member.status),
+                if member.status == Status::Active {
+                    "stable"
+                } else {
+                    "danger"
+                },
+            ),
             program.map_or_else(cells::none, |program| visit.names.asset_cell(program.asset)),
-            cells::link("File", format!("/members/{}/proof", member.account.address())),
+            cells::link(
+                "File",
+                format!("/members/{}/proof", member.account.address()),
+            ),
         ]
     });
     let table = Block::table(
@@ -42,7 +55,18 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
         rows,
     );
     let names = ["admit_member", "set_status", "admit_data_provider"];
-    Ok([table, links, forms(visit, if visit.has_protocol_4() { &names } else { &names[..2] })])
+    Ok([
+        table,
+        links,
+        forms(
+            visit,
+            if visit.has_protocol_4() {
+                &names
+            } else {
+                &names[..2]
+            },
+        ),
+    ])
 }
 
 pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -52,43 +76,68 @@ pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Documen
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
     visit.require(Audience::Governance)?;
     let (keys, threshold) = visit.site.chain.council().await?;
-    let keys =
-        Block::table(("keys", ""), ["council_key"], keys.iter().map(|key| [cells::words(show_key(key))]));
+    let keys = Block::table(
+        ("keys", ""),
+        ["council_key"],
+        keys.iter().map(|key| [cells::words(show_key(key))]),
+    );
     let needed = Block::Facts(vec![("signatures_needed", cells::count(threshold.into()))]);
     let disputes: Vec<Statement> = visit.query("settlement", json!("disputes")).await?;
-    let disputes = disputes.iter().map(|Statement { period, dispute, pay_at_ms, .. }| {
-        let path = format!("/merchants/{}/statements/{}", period.merchant.address(), period.number);
-        let link = Cell::new(tr!("Statement {}", period.number), period.number).link(path);
-        [
-            link,
-            visit.names.account_cell(&period.merchant),
-            cells::words(dispute.as_deref().unwrap_or_default()),
-            cells::time(*pay_at_ms),
-        ]
-    });
+    let disputes = disputes.iter().map(
+        |Statement {
+             period,
+             dispute,
+             pay_at_ms,
+             ..
+         }| {
+            let path = format!(
+                "/merchants/{}/statements/{}",
+                period.merchant.address(),
+                period.number
+            );
+            let link = Cell::new(tr!("Statement {}", period.number), period.number).link(path);
+            [
+                link,
+                visit.names.account_cell(&period.merchant),
+                cells::words(dispute.as_deref().unwrap_or_default()),
+                cells::time(*pay_at_ms),
+            ]
+        },
+    );
     let disputes = Block::table(
         ("disputes", "No statement is disputed."),
         ["period", "merchant", "reason", "deadline"],
         disputes,
     );
     let number = |value: u64| Cell::new(grouped(value, 0), value.to_string()).class("number");
-    let parameters = visit.rpc.module_parameters().await?.into_iter().map(|parameter| {
-        [
-            Cell::text(parameter.name),
-            cells::words(word(&parameter.about)),
-            number(parameter.value),
-            parameter.next.map_or_else(cells::none, number),
-        ]
-    });
+    let parameters = visit
+        .rpc
+        .module_parameters()
+        .await?
+        .into_iter()
+        .map(|parameter| {
+            [
+                Cell::text(parameter.name),
+                cells::words(word(&parameter.about)),
+                number(parameter.value),
+                parameter.next.map_or_else(cells::none, number),
+            ]
+        });
     let parameters = Block::table(
         ("parameters", "Protocol 1 has no module parameters."),
         ["name", "meaning", "value", "next_epoch"],
         parameters,
     );
     Ok(Document::new("Council")
-        .section("Decisions", [needed, keys, forms(visit, &["review_decision"])])
+        .section(
+            "Decisions",
+            [needed, keys, forms(visit, &["review_decision"])],
+        )
         .section("Disputes", [disputes])
-        .section("Members", member_table(visit, "/members", &Params::default())?)
+        .section(
+            "Members",
+            member_table(visit, "/members", &Params::default())?,
+        )
         .section("Basket", [basket(visit), forms(visit, &["list_in_basket"])])
         .section("Parameters", [parameters, forms(visit, &["set_parameter"])]))
 }

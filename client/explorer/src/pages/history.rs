@@ -1,7 +1,8 @@
 //! An account's history, newest first and with running balances: as a table, and as CSV.
 
 use wmall_chain_api::{
-    ActivityEntry, ActivityFilter, ChainApiClient, ChangeView, Direction, Feed, PlaceView, show_amount,
+    ActivityEntry, ActivityFilter, ChainApiClient, ChangeView, Direction, Feed, PlaceView,
+    show_amount,
 };
 use wmall_chain_runtime::{Audience, Sight, description};
 use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, Unsigned, decode};
@@ -35,33 +36,54 @@ impl Row {
             .transpose()?
             .map(|found| found.unsigned);
         let is_whole = visit.viewer.sight(unsigned.as_ref(), Some(&receipt)) == Sight::Whole;
-        let (receipt, unsigned) =
-            if is_whole { (receipt, unsigned) } else { (visit.viewer.own_part(&receipt), None) };
+        let (receipt, unsigned) = if is_whole {
+            (receipt, unsigned)
+        } else {
+            (visit.viewer.own_part(&receipt), None)
+        };
         let summary = match &unsigned {
             Some(unsigned) => words::action(&visit.names, &unsigned.body, Some(&receipt)),
             None => words::effects(&visit.names, &receipt),
         };
-        Ok(Self { receipt, unsigned, summary })
+        Ok(Self {
+            receipt,
+            unsigned,
+            summary,
+        })
     }
 }
 
 fn signed(change: &ChangeView) -> i128 {
-    i128::from(change.units) * if change.direction == Direction::Out { -1 } else { 1 }
+    i128::from(change.units)
+        * if change.direction == Direction::Out {
+            -1
+        } else {
+            1
+        }
 }
 
 /// Returns the first indexed block at or after a time, or the height after the last final block.
 async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
-    let (mut low, mut high) = (visit.status.first_indexed.unwrap_or(1), visit.status.final_height + 1);
+    let (mut low, mut high) = (
+        visit.status.first_indexed.unwrap_or(1),
+        visit.status.final_height + 1,
+    );
     while low < high {
         let middle = low.midpoint(high);
-        if visit.rpc.block(Some(middle)).await?.time_ms < time_ms { low = middle + 1 } else { high = middle }
+        if visit.rpc.block(Some(middle)).await?.time_ms < time_ms {
+            low = middle + 1
+        } else {
+            high = middle
+        }
     }
     Ok(low)
 }
 
 /// Returns the start of the UTC day in a parameter.
 fn day(query: &Params, name: &str) -> Result<Option<u64>> {
-    let Some(text) = query.optional::<String>(name)? else { return Ok(None) };
+    let Some(text) = query.optional::<String>(name)? else {
+        return Ok(None);
+    };
     let time = humantime::parse_rfc3339(&format!("{text}T00:00:00Z")).ok();
     let since = time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
     since
@@ -86,22 +108,31 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
         _ => return Err(invalid("the direction must be \"in\" or \"out\"")),
     };
     let cursor = query.optional::<String>("before")?.map(|text| {
-        let place =
-            text.split_once('-').and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
+        let place = text
+            .split_once('-')
+            .and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
         place
             .map(|(height, index)| PlaceView { height, index })
             .ok_or_else(|| invalid("this link to an older page is invalid"))
     });
-    let (from, to, mut filter) = (day(query, "from")?, day(query, "to")?, ActivityFilter::default());
+    let (from, to, mut filter) = (
+        day(query, "from")?,
+        day(query, "to")?,
+        ActivityFilter::default(),
+    );
     if from.zip(to).is_some_and(|(from, to)| from > to) {
         return Err(invalid("the first day is after the last"));
     }
-    (filter.asset, filter.direction, filter.before) = (asset.transpose()?, direction, cursor.transpose()?);
+    (filter.asset, filter.direction, filter.before) =
+        (asset.transpose()?, direction, cursor.transpose()?);
     if let Some(from) = from {
         filter.from_height = height_at(visit, from).await?;
     }
     if let Some(to) = to.filter(|_| filter.before.is_none()) {
-        filter.before = Some(PlaceView { height: height_at(visit, to + DAY_MS).await?, index: 0 });
+        filter.before = Some(PlaceView {
+            height: height_at(visit, to + DAY_MS).await?,
+            index: 0,
+        });
     }
     Ok(filter)
 }
@@ -110,7 +141,9 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
 fn changes(entry: &ActivityEntry, filter: &ActivityFilter) -> Vec<Option<ChangeView>> {
     let fits = |change: &&ChangeView| {
         filter.asset.is_none_or(|asset| asset == change.asset)
-            && filter.direction.is_none_or(|wanted| wanted == change.direction)
+            && filter
+                .direction
+                .is_none_or(|wanted| wanted == change.direction)
     };
     let all = Vec::from_iter(entry.changes.iter().filter(fits).copied().map(Some));
     if all.is_empty() { vec![None] } else { all }
@@ -130,12 +163,21 @@ pub(super) async fn table(
             None,
         ));
     }
-    let (page, names, mut all) =
-        (visit.rpc.activity(Feed::Account(account.into()), filter, rows).await?, &visit.names, Vec::new());
+    let (page, names, mut all) = (
+        visit
+            .rpc
+            .activity(Feed::Account(account.into()), filter, rows)
+            .await?,
+        &visit.names,
+        Vec::new(),
+    );
     for entry in &page.entries {
-        let Row { receipt, summary, .. } = Row::new(visit, entry)?;
+        let Row {
+            receipt, summary, ..
+        } = Row::new(visit, entry)?;
         for (at, change) in changes(entry, &filter).into_iter().enumerate() {
-            let value = serde_json::json!({ "id": receipt.id, "height": entry.height, "summary": summary });
+            let value =
+                serde_json::json!({ "id": receipt.id, "height": entry.height, "summary": summary });
             let first = Cell::new(&summary, value.clone())
                 .class("words")
                 .link(format!("/transactions/{}", receipt.id));
@@ -144,14 +186,23 @@ pub(super) async fn table(
             } else {
                 [Cell::new("", entry.time_ms), Cell::new("", value)]
             };
-            let balance =
-                change.and_then(|change| Some(names.amount_cell(AssetId(change.asset), change.balance?)));
-            let change = change.map(|change| names.change_cell(AssetId(change.asset), signed(&change)));
-            all.push([time, what, change.unwrap_or_else(cells::none), balance.unwrap_or_else(cells::none)]);
+            let balance = change
+                .and_then(|change| Some(names.amount_cell(AssetId(change.asset), change.balance?)));
+            let change =
+                change.map(|change| names.change_cell(AssetId(change.asset), signed(&change)));
+            all.push([
+                time,
+                what,
+                change.unwrap_or_else(cells::none),
+                balance.unwrap_or_else(cells::none),
+            ]);
         }
     }
-    let table =
-        Block::table(("history", "No transactions."), ["time", "transaction", "change", "balance"], all);
+    let table = Block::table(
+        ("history", "No transactions."),
+        ["time", "transaction", "change", "balance"],
+        all,
+    );
     let is_cut = page.next.is_none() && page.first_indexed > filter.from_height.max(1);
     let notice = is_cut.then(|| {
         Block::Notice(tr!(
@@ -161,20 +212,27 @@ pub(super) async fn table(
     });
     Ok((
         [table].into_iter().chain(notice).collect(),
-        page.next.map(|next| format!("{}-{}", next.height, next.index)),
+        page.next
+            .map(|next| format!("{}-{}", next.height, next.index)),
     ))
 }
 
 /// Exports the selected entries, oldest first. An export is complete or fails.
 pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Reply> {
     visit.require(Audience::Account(account))?;
-    let (mut filter, names, mut rows, mut count) = (filter(visit, query).await?, &visit.names, Vec::new(), 0);
+    let (mut filter, names, mut rows, mut count) =
+        (filter(visit, query).await?, &visit.names, Vec::new(), 0);
     loop {
-        let page = visit.rpc.activity(Feed::Account(account.into()), filter, 100).await?;
+        let page = visit
+            .rpc
+            .activity(Feed::Account(account.into()), filter, 100)
+            .await?;
         count += page.entries.len();
         if count > MAX_EXPORT {
-            return Err(invalid(tr!("an export has at most {} transactions", MAX_EXPORT))
-                .hint("Choose fewer days or one asset."));
+            return Err(
+                invalid(tr!("an export has at most {} transactions", MAX_EXPORT))
+                    .hint("Choose fewer days or one asset."),
+            );
         }
         if page.first_indexed > 1 && page.first_indexed >= filter.from_height {
             let reason = tr!(
@@ -184,7 +242,11 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             return Err(invalid(reason).hint("Choose a later first day."));
         }
         for entry in &page.entries {
-            let Row { receipt, unsigned, summary } = Row::new(visit, entry)?;
+            let Row {
+                receipt,
+                unsigned,
+                summary,
+            } = Row::new(visit, entry)?;
             let [memo, reference] = ["memo", "reference"].map(|key| {
                 unsigned
                     .as_ref()
@@ -193,7 +255,10 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             });
             for change in changes(entry, &filter).into_iter().rev() {
                 let figures = change.map(|change| {
-                    let (asset, sign) = (AssetId(change.asset), if signed(&change) < 0 { "-" } else { "" });
+                    let (asset, sign) = (
+                        AssetId(change.asset),
+                        if signed(&change) < 0 { "-" } else { "" },
+                    );
                     let show = |units| show_amount(units, names.decimals(asset));
                     [
                         names.key(asset),
@@ -208,7 +273,12 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
                     inert(&summary),
                 ];
                 rows.push(
-                    [&start[..], &figures.unwrap_or_default(), &[memo.clone(), reference.clone()]].concat(),
+                    [
+                        &start[..],
+                        &figures.unwrap_or_default(),
+                        &[memo.clone(), reference.clone()],
+                    ]
+                    .concat(),
                 );
             }
         }
@@ -218,9 +288,19 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
         }
     }
     rows.push(
-        ["time_utc", "block", "transaction", "summary", "asset", "change", "balance", "memo", "reference"]
-            .map(String::from)
-            .into(),
+        [
+            "time_utc",
+            "block",
+            "transaction",
+            "summary",
+            "asset",
+            "change",
+            "balance",
+            "memo",
+            "reference",
+        ]
+        .map(String::from)
+        .into(),
     );
     let mut out = spreadsheet();
     rows.iter()
@@ -229,6 +309,7 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
         .map_err(|why| unavailable("internal", why))?;
     Ok(Reply::File(
         format!("history-{:.14}.csv", account.address()),
-        out.into_inner().map_err(|why| unavailable("internal", why))?,
+        out.into_inner()
+            .map_err(|why| unavailable("internal", why))?,
     ))
 }

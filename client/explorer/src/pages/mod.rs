@@ -51,7 +51,9 @@ pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
         ["merchants", id, "statements", period] => {
             merchant::statement(visit, parsed(id)?, parsed(period)?).boxed()
         }
-        ["accounts", id, "history.csv"] => return history::csv(visit, parsed(id)?, query).boxed().await,
+        ["accounts", id, "history.csv"] => {
+            return history::csv(visit, parsed(id)?, query).boxed().await;
+        }
         ["mall" | "orders" | "shops" | "rewards" | "providers", ..] => {
             return mall::route(visit, path, query).boxed().await;
         }

@@ -12,7 +12,9 @@ use crate::language::tr;
 pub(super) const ROWS: usize = 25;
 
 pub(crate) fn parsed<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
-    segment.parse().map_err(|why: T::Err| not_found(tr!("this link is invalid: {}", why.to_string())))
+    segment
+        .parse()
+        .map_err(|why: T::Err| not_found(tr!("this link is invalid: {}", why.to_string())))
 }
 
 /// Returns the items that the parameter `skip` selects, and the links to the neighbouring pages.
@@ -25,5 +27,8 @@ pub(super) fn paged<T>(
     let link = |key, skip: usize| (key, query.url(path, &[("skip", &skip.to_string())]));
     let previous = (skip > 0).then(|| link("previous", skip.saturating_sub(ROWS)));
     let next = (skip.saturating_add(ROWS) < count).then(|| link("next", skip + ROWS));
-    Ok((items.skip(skip).take(ROWS).collect(), Block::Links(previous.into_iter().chain(next).collect())))
+    Ok((
+        items.skip(skip).take(ROWS).collect(),
+        Block::Links(previous.into_iter().chain(next).collect()),
+    ))
 }

@@ -22,8 +22,14 @@ fn member(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
 
 fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
     let mut claims = vec![Claim::Asset { asset }, Claim::Terms { asset }];
-    if let Some(merchant) = visit.names.program_of(asset).map(|program| program.merchant) {
-        let deposit = Claim::Deposit { member: member(visit, &merchant)? };
+    if let Some(merchant) = visit
+        .names
+        .program_of(asset)
+        .map(|program| program.merchant)
+    {
+        let deposit = Claim::Deposit {
+            member: member(visit, &merchant)?,
+        };
         claims.extend([
             Claim::Points { merchant },
             Claim::Rate { merchant },
@@ -32,9 +38,21 @@ fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
         ]);
         claims.push(Claim::Listing { asset });
     }
-    if let Some(backing) = visit.names.backing.as_ref().filter(|backing| backing.asset == asset) {
-        claims.extend(backing.gateways.iter().map(|gateway| Claim::Gateway { member: gateway.id }));
-        claims.extend(backing.basket.iter().map(|valued| Claim::Listing { asset: valued.listing.asset }));
+    if let Some(backing) = visit
+        .names
+        .backing
+        .as_ref()
+        .filter(|backing| backing.asset == asset)
+    {
+        claims.extend(
+            backing
+                .gateways
+                .iter()
+                .map(|gateway| Claim::Gateway { member: gateway.id }),
+        );
+        claims.extend(backing.basket.iter().map(|valued| Claim::Listing {
+            asset: valued.listing.asset,
+        }));
     }
     Ok(claims)
 }
@@ -57,16 +75,24 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             })?;
             (
                 format!("transaction-{:.12}", id.to_string()),
-                vec![Claim::Transaction { id: TransactionId(id.0) }],
+                vec![Claim::Transaction {
+                    id: TransactionId(id.0),
+                }],
             )
         }
         ["accounts", id] => {
             let account = parsed(id)?;
             visit.require(Audience::Account(account))?;
             let asset = asset::find(visit, query.text("asset"))?.id;
-            let mut claims =
-                vec![Claim::Balance { account, asset }, Claim::Asset { asset }, Claim::Terms { asset }];
-            let merchant = visit.names.program_of(asset).map(|program| program.merchant);
+            let mut claims = vec![
+                Claim::Balance { account, asset },
+                Claim::Asset { asset },
+                Claim::Terms { asset },
+            ];
+            let merchant = visit
+                .names
+                .program_of(asset)
+                .map(|program| program.merchant);
             claims.extend(
                 merchant
                     .into_iter()
@@ -76,24 +102,39 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
         }
         ["assets", name] => {
             let asset = asset::find(visit, name)?.id;
-            (format!("asset-{}", visit.names.key(asset)), of_asset(visit, asset)?)
+            (
+                format!("asset-{}", visit.names.key(asset)),
+                of_asset(visit, asset)?,
+            )
         }
         ["members", id] => {
             let account = parsed(id)?;
             let member = member(visit, &account)?;
-            (format!("member-{member}"), vec![Claim::Member { account }, Claim::Gateway { member }])
+            (
+                format!("member-{member}"),
+                vec![Claim::Member { account }, Claim::Gateway { member }],
+            )
         }
         ["merchants", id, "statements", period] => {
             let (account, period) = (parsed(id)?, parsed(period)?);
             merchant::closed(visit, account, period).await?;
             (
                 format!("statement-{period}"),
-                vec![Claim::Statement { member: member(visit, &account)?, period }],
+                vec![Claim::Statement {
+                    member: member(visit, &account)?,
+                    period,
+                }],
             )
         }
         ["equity"] => {
             let asset = visit.names.wmall().map(|asset| Claim::Asset { asset });
-            ("equity".into(), asset.into_iter().chain([Claim::Grants, Claim::Income]).collect())
+            (
+                "equity".into(),
+                asset
+                    .into_iter()
+                    .chain([Claim::Grants, Claim::Income])
+                    .collect(),
+            )
         }
         ["association"] => ("election".into(), vec![Claim::Election]),
         ["proposals", id] => {
@@ -102,5 +143,8 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
         }
         _ => return Err(not_found("this page has no proof")),
     };
-    Ok(Reply::File(format!("{name}.proof"), visit.site.chain.proof_file(&claims).await?))
+    Ok(Reply::File(
+        format!("{name}.proof"),
+        visit.site.chain.proof_file(&claims).await?,
+    ))
 }

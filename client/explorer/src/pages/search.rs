@@ -38,21 +38,39 @@ async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
         .keys()
         .take(if viewer.is_auditor { MAX_SENDERS } else { 0 })
         .filter(|id| !viewer.accounts.contains(id));
-    let mut candidates = Vec::from_iter(viewer.accounts.iter().chain(members).map(|sender| (*sender, text)));
+    let mut candidates = Vec::from_iter(
+        viewer
+            .accounts
+            .iter()
+            .chain(members)
+            .map(|sender| (*sender, text)),
+    );
     if let Some((first, reference)) = text.split_once(' ') {
-        let sender = first.parse().ok().or_else(|| Some(names.program_of(names.find(first)?.id)?.merchant));
+        let sender = first
+            .parse()
+            .ok()
+            .or_else(|| Some(names.program_of(names.find(first)?.id)?.merchant));
         candidates.extend(
-            sender.filter(|id| viewer.may_see(Audience::Account(*id))).map(|id| (id, reference.trim())),
+            sender
+                .filter(|id| viewer.may_see(Audience::Account(*id)))
+                .map(|id| (id, reference.trim())),
         );
     }
     let mut found = Vec::new();
     for (sender, reference) in candidates {
         for (module, query) in [
-            ("payments", json!({ "reference": { "sender": sender, "reference": reference } })),
-            ("points", json!({ "entry": { "merchant": sender, "reference": reference } })),
+            (
+                "payments",
+                json!({ "reference": { "sender": sender, "reference": reference } }),
+            ),
+            (
+                "points",
+                json!({ "entry": { "merchant": sender, "reference": reference } }),
+            ),
         ] {
-            if let Some(Ok(id)) =
-                visit.query::<Value>(module, query).await?["transaction"].as_str().map(str::parse::<Hex>)
+            if let Some(Ok(id)) = visit.query::<Value>(module, query).await?["transaction"]
+                .as_str()
+                .map(str::parse::<Hex>)
             {
                 found.push((
                     "reference",
@@ -88,32 +106,51 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         .parse()
         .ok()
         .filter(|height| (1..=visit.status.height).contains(height));
-    let mut found = Vec::from_iter(
-        height.map(|height: u64| ("block", tr!("Block {}", height), format!("/blocks/{height}"))),
-    );
+    let mut found = Vec::from_iter(height.map(|height: u64| {
+        (
+            "block",
+            tr!("Block {}", height),
+            format!("/blocks/{height}"),
+        )
+    }));
     let by_symbol = names.find(text).filter(|_| text.parse::<u32>().is_err());
-    found.extend(
-        by_symbol.map(|asset| ("asset", asset.name.clone(), format!("/assets/{}", names.key(asset.id)))),
-    );
+    found.extend(by_symbol.map(|asset| {
+        (
+            "asset",
+            asset.name.clone(),
+            format!("/assets/{}", names.key(asset.id)),
+        )
+    }));
     let members = names
         .members
         .values()
         .filter(|member| by_symbol.is_none() && member.name.to_lowercase().contains(&lower));
-    found.extend(
-        members
-            .take(MAX_RESULTS)
-            .map(|member| ("member", member.name.clone(), page_of(visit, &member.account))),
-    );
+    found.extend(members.take(MAX_RESULTS).map(|member| {
+        (
+            "member",
+            member.name.clone(),
+            page_of(visit, &member.account),
+        )
+    }));
     found.extend(references(visit, text).await?);
     match &found[..] {
-        [] => Err(not_found(tr!("nothing that you may see matches {}", format!("{text:?}")))),
+        [] => Err(not_found(tr!(
+            "nothing that you may see matches {}",
+            format!("{text:?}")
+        ))),
         [(.., path)] => Ok(Reply::Redirect(path.clone())),
         all => {
             let rows = all.iter().map(|(kind, label, path)| {
-                [Cell::text(word(kind)), cells::link(&verbatim(label), path.clone()).class("words")]
+                [
+                    Cell::text(word(kind)),
+                    cells::link(&verbatim(label), path.clone()).class("words"),
+                ]
             });
             Ok(Document::new("Search")
-                .section("", [Block::table(("results", ""), ["kind", "result"], rows)])
+                .section(
+                    "",
+                    [Block::table(("results", ""), ["kind", "result"], rows)],
+                )
                 .into())
         }
     }
@@ -123,5 +160,9 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
 async fn is_account(visit: &Visit<'_>, id: AccountId) -> bool {
     visit.names.members.contains_key(&id)
         || visit.viewer.may_see(Audience::Account(id))
-            && visit.rpc.account(id.into(), None).await.is_ok_and(|view| !view.holdings.is_empty())
+            && visit
+                .rpc
+                .account(id.into(), None)
+                .await
+                .is_ok_and(|view| !view.holdings.is_empty())
 }

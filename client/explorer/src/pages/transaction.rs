@@ -1,7 +1,9 @@
 //! A transaction in words, with its stage, fee, events and failure reason.
 
 use wmall_chain_api::{ChainApiClient, Hex, Stage, TransactionState};
-use wmall_chain_runtime::{Audience, Sight, decode_act, error_code, explain, first_use, mall, result_code};
+use wmall_chain_runtime::{
+    Audience, Sight, decode_act, error_code, explain, first_use, mall, result_code,
+};
 use wmall_ledger::{AssetId, FinalReceipt, Receipt, Transaction, TransactionId, Unsigned, decode};
 use wmall_pages::{Block, Cell, Document};
 
@@ -27,7 +29,9 @@ pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
         return Ok(None);
     }
     let view = visit.rpc.transaction(id).await?;
-    let Some(proof) = view.proof.filter(|_| view.stage == Stage::Final) else { return Ok(None) };
+    let Some(proof) = view.proof.filter(|_| view.stage == Stage::Final) else {
+        return Ok(None);
+    };
     let proof: FinalReceipt = decode(&proof.0)?;
     let unsigned = view
         .transaction
@@ -38,14 +42,21 @@ pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
     if sight == Sight::Nothing {
         visit.require(Audience::Auditors)?;
     }
-    Ok(Some(Found { sight, unsigned, proof }))
+    Ok(Some(Found {
+        sight,
+        unsigned,
+        proof,
+    }))
 }
 
 fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
     match (receipt.code, first_use(receipt)) {
         (0, None) => vec![("result", badge("succeeded", "stable"))],
         (0, Some(first)) => {
-            vec![("result", badge("repeated", "warning")), ("first_use", cells::transaction(first))]
+            vec![
+                ("result", badge("repeated", "warning")),
+                ("first_use", cells::transaction(first)),
+            ]
         }
         (code, _) => vec![
             ("result", badge("failed", "danger")),
@@ -61,29 +72,54 @@ fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
 async fn unfinished(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     let state = visit.site.chain.transaction_status(id).await?.state;
     let (grade, text) = match state {
-        TransactionState::Unknown => return Err(not_found("no validator knows a transaction with this id")),
+        TransactionState::Unknown => {
+            return Err(not_found("no validator knows a transaction with this id"));
+        }
         TransactionState::Dropped | TransactionState::Expired => {
             ("danger", "The transaction has not been executed.")
         }
-        _ => ("warning", "The transaction is on its way. This page follows it."),
+        _ => (
+            "warning",
+            "The transaction is on its way. This page follows it.",
+        ),
     };
-    let facts = Block::Facts(vec![("id", cells::id(id)), ("stage", badge(&name_of(state), grade))]);
-    let page = Document::new("Transaction").section("", [Block::text(text), facts]).section("Events", []);
-    Ok(if grade == "warning" { page.live() } else { page })
+    let facts = Block::Facts(vec![
+        ("id", cells::id(id)),
+        ("stage", badge(&name_of(state), grade)),
+    ]);
+    let page = Document::new("Transaction")
+        .section("", [Block::text(text), facts])
+        .section("Events", []);
+    Ok(if grade == "warning" {
+        page.live()
+    } else {
+        page
+    })
 }
 
 pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
-    let Some(Found { sight, unsigned, proof }) = find(visit, id).await? else {
+    let Some(Found {
+        sight,
+        unsigned,
+        proof,
+    }) = find(visit, id).await?
+    else {
         return unfinished(visit, id).await;
     };
     let (names, is_whole) = (&visit.names, sight == Sight::Whole);
-    let (receipt, unsigned) =
-        if is_whole { (proof.receipt, unsigned) } else { (visit.viewer.own_part(&proof.receipt), None) };
+    let (receipt, unsigned) = if is_whole {
+        (proof.receipt, unsigned)
+    } else {
+        (visit.viewer.own_part(&proof.receipt), None)
+    };
     let summary = unsigned.as_ref().map_or_else(
         || words::effects(names, &receipt),
         |found| words::action(names, &found.body, Some(&receipt)),
     );
-    let mut facts = vec![("id", cells::id(TransactionId(id.0))), ("stage", badge("final", "stable"))];
+    let mut facts = vec![
+        ("id", cells::id(TransactionId(id.0))),
+        ("stage", badge("final", "stable")),
+    ];
     facts.extend(result(&receipt));
     facts.extend(mall::Event::order_in(&receipt).map(|(id, _)| ("order", cells::order(id))));
     facts.extend([
@@ -92,9 +128,17 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     ]);
     let mut details = Vec::new();
     if let Some(unsigned) = &unsigned {
-        let fee_asset = receipt.ledger_events().last().and_then(|event| event.asset()).unwrap_or(AssetId(0));
+        let fee_asset = receipt
+            .ledger_events()
+            .last()
+            .and_then(|event| event.asset())
+            .unwrap_or(AssetId(0));
         facts.push(("sender", visit.account(&unsigned.sender)));
-        facts.extend(unsigned.fee_payer.map(|payer| ("fee_payer", visit.account(&payer))));
+        facts.extend(
+            unsigned
+                .fee_payer
+                .map(|payer| ("fee_payer", visit.account(&payer))),
+        );
         facts.push((
             "fee",
             if receipt.fee == 0 {
@@ -106,9 +150,15 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         facts.extend(words::notes(names, &unsigned.body));
         if let Some((module, action)) = decode_act(&unsigned.body) {
             let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION);
-            let action =
-                Cell::new(text.as_deref().unwrap_or("Too long to show; the JSON form has it."), action);
-            details.push(Block::Facts(vec![("module", Cell::text(module)), ("action", action.class("id"))]));
+            let action = Cell::new(
+                text.as_deref()
+                    .unwrap_or("Too long to show; the JSON form has it."),
+                action,
+            );
+            details.push(Block::Facts(vec![
+                ("module", Cell::text(module)),
+                ("action", action.class("id")),
+            ]));
         }
     }
     let proof = match is_whole {
@@ -117,9 +167,26 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
             "This transaction has other recipients, so only your part is shown. Your account's page offers a proof of your balance.",
         ),
     };
-    let events = receipt.events.iter().map(|event| [cells::words(words::event(names, event))]);
-    let events = Block::table(("events", "The transaction had no effect on any balance."), ["event"], events);
-    let head = [Block::Figures(vec![("summary", cells::words(summary))]), Block::Facts(facts), proof];
-    let page = Document::new("Transaction").section("", head).section("Events", [events]);
-    Ok(if details.is_empty() { page } else { page.section("As signed", details) })
+    let events = receipt
+        .events
+        .iter()
+        .map(|event| [cells::words(words::event(names, event))]);
+    let events = Block::table(
+        ("events", "The transaction had no effect on any balance."),
+        ["event"],
+        events,
+    );
+    let head = [
+        Block::Figures(vec![("summary", cells::words(summary))]),
+        Block::Facts(facts),
+        proof,
+    ];
+    let page = Document::new("Transaction")
+        .section("", head)
+        .section("Events", [events]);
+    Ok(if details.is_empty() {
+        page
+    } else {
+        page.section("As signed", details)
+    })
 }

@@ -84,7 +84,11 @@ struct Action {
 pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
 
 fn failed(error: PlanError) -> State {
-    let in_doubt = if let PlanError::Send(failed) = &error { failed.in_doubt } else { None };
+    let in_doubt = if let PlanError::Send(failed) = &error {
+        failed.in_doubt
+    } else {
+        None
+    };
     State::Failed(error.into(), in_doubt)
 }
 
@@ -137,10 +141,16 @@ async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
             }
             let is_late = now_ms() > until_ms + 60_000 && found.unreachable.is_empty();
             let is_over = chain.is_some_and(|chain| chain.block_time_ms > until_ms || is_late);
-            if is_over && !matches!(found.state, TransactionState::Pending | TransactionState::Ordered) {
+            if is_over
+                && !matches!(
+                    found.state,
+                    TransactionState::Pending | TransactionState::Ordered
+                )
+            {
                 let hint = "Check your history, and then start the action again.";
                 return State::Failed(
-                    unavailable("timeout", "the transaction has expired without a result").hint(hint),
+                    unavailable("timeout", "the transaction has expired without a result")
+                        .hint(hint),
                     None,
                 );
             }
@@ -151,7 +161,10 @@ async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
 
 async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
     // A decision that has all its signatures is sent as it is.
-    let decision = checked.clone().sign(key).unwrap_or_else(|_| checked.transaction().clone());
+    let decision = checked
+        .clone()
+        .sign(key)
+        .unwrap_or_else(|_| checked.transaction().clone());
     let needed = usize::from(decision.unsigned.signatures);
     if decision.signatures.len() < needed {
         return State::Signed(
@@ -159,7 +172,10 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
             "Send the file to another council member, who opens it under \"Review decision\".",
         );
     }
-    if matches!(Act::of(&decision.unsigned.body), Some(Act::Membership { .. } | Act::Upgrade { .. })) {
+    if matches!(
+        Act::of(&decision.unsigned.body),
+        Some(Act::Membership { .. } | Act::Upgrade { .. })
+    ) {
         return State::Signed(
             encode(&decision),
             "Send the file with wmall chain submit, which first checks that the chain would keep running.",
@@ -171,7 +187,12 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
             let is_open = error.is_in_doubt();
             State::Failed(
                 error.into(),
-                is_open.then(|| (decision.unsigned.id().into(), decision.unsigned.valid_until_ms)),
+                is_open.then(|| {
+                    (
+                        decision.unsigned.id().into(),
+                        decision.unsigned.valid_until_ms,
+                    )
+                }),
             )
         }
     }
@@ -184,7 +205,9 @@ impl Action {
                 .hint("Nothing was sent. Start the action again."));
         }
         match plan {
-            Plan::Own(plan, checkout) => Box::pin(send(site, &key, *plan, checkout.as_deref())).await,
+            Plan::Own(plan, checkout) => {
+                Box::pin(send(site, &key, *plan, checkout.as_deref())).await
+            }
             Plan::Catalogue(import) => {
                 let updated = Box::pin(import.run(site, &key)).await?;
                 Ok(State::Imported {
@@ -196,26 +219,39 @@ impl Action {
             Plan::Decision(decision) => Ok(Box::pin(decide(site, &key, *decision)).await),
             Plan::Import(parts) => {
                 let (mut export, program, secret) = *parts;
-                let till = Till { chain: site.chain.clone(), key, program, secret };
+                let till = Till {
+                    chain: site.chain.clone(),
+                    key,
+                    program,
+                    secret,
+                };
                 // The review has shown these. Recording adds those about skipped refunds.
                 export.findings.warnings.clear();
                 let sent = Box::pin(export.record(&till, |done| {
-                    drop(self.state.send_replace(State::Running(done.recorded + done.repeated)))
+                    drop(
+                        self.state
+                            .send_replace(State::Running(done.recorded + done.repeated)),
+                    )
                 }))
                 .await;
-                let hint =
-                    "Remove the cause, and upload the file again. Rows that are recorded do not count twice.";
-                let (sent, rejected) =
-                    sent.map_err(|why| PageError { code: "no_effect", ..invalid(why).hint(hint) })?;
+                let hint = "Remove the cause, and upload the file again. Rows that are recorded do not count twice.";
+                let (sent, rejected) = sent.map_err(|why| PageError {
+                    code: "no_effect",
+                    ..invalid(why).hint(hint)
+                })?;
                 let warnings = export.findings.warnings;
                 check_rows(&rejected).map_err(|error| PageError {
                     code: "no_effect",
-                    reason: warnings
-                        .iter()
-                        .fold(error.reason.clone(), |all, warning| format!("{all}; {warning}")),
+                    reason: warnings.iter().fold(error.reason.clone(), |all, warning| {
+                        format!("{all}; {warning}")
+                    }),
                     ..error.hint("All other rows are recorded.")
                 })?;
-                Ok(State::Imported { recorded: sent.recorded, repeated: sent.repeated, warnings })
+                Ok(State::Imported {
+                    recorded: sent.recorded,
+                    repeated: sent.repeated,
+                    warnings,
+                })
             }
         }
     }
@@ -234,7 +270,10 @@ impl Action {
                 Block::text("This page follows the action. Keep the wallet running."),
             ],
             State::Running(rows) => {
-                vec![status("importing", "warning"), Block::Facts(vec![("rows_done", count(rows))])]
+                vec![
+                    status("importing", "warning"),
+                    Block::Facts(vec![("rows_done", count(rows))]),
+                ]
             }
             State::Final(id) => vec![
                 status("final", "stable"),
@@ -245,7 +284,11 @@ impl Action {
                 Block::text(next),
                 Block::Links(vec![("decision_file", format!("{path}/decision")), home]),
             ],
-            State::Imported { recorded, repeated, warnings } => {
+            State::Imported {
+                recorded,
+                repeated,
+                warnings,
+            } => {
                 let counts = Block::Facts(vec![
                     ("recorded_now", count(recorded)),
                     ("recorded_before", count(repeated)),
@@ -256,9 +299,12 @@ impl Action {
                     .chain([Block::Links(vec![home])])
                     .collect()
             }
-            State::Failed(error, None) => {
-                [&[status("failed", "danger")][..], &error.blocks(), &[Block::Links(vec![home])]].concat()
-            }
+            State::Failed(error, None) => [
+                &[status("failed", "danger")][..],
+                &error.blocks(),
+                &[Block::Links(vec![home])],
+            ]
+            .concat(),
             State::Failed(error, Some((id, _))) => {
                 let error = error.hint(
                     "The transaction may still execute. Do not repeat the action: this page follows it.",
@@ -266,7 +312,10 @@ impl Action {
                 [
                     &[status("not known yet", "warning")][..],
                     &error.blocks(),
-                    &[Block::Links(vec![("follow_transaction", format!("/transactions/{id}"))])],
+                    &[Block::Links(vec![(
+                        "follow_transaction",
+                        format!("/transactions/{id}"),
+                    )])],
                 ]
                 .concat()
             }
@@ -276,10 +325,19 @@ impl Action {
 
 impl Actions {
     /// Stores a review, and leads to its page. The oldest action that is not running makes room.
-    pub(super) fn add(&self, Review { summary, facts, plan }: Review) -> Result<Reply> {
+    pub(super) fn add(
+        &self,
+        Review {
+            summary,
+            facts,
+            plan,
+        }: Review,
+    ) -> Result<Reply> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() >= MAX_ACTIONS {
-            let idle = all.iter().position(|action| !action.state.borrow().is_open());
+            let idle = all
+                .iter()
+                .position(|action| !action.state.borrow().is_open());
             all.remove(idle.ok_or_else(|| unavailable("busy", "too many actions are running"))?);
         }
         let id = format!("{:.32}", secret());
@@ -305,8 +363,13 @@ impl Actions {
                 cells::badge("pending", "warning"),
             ]
         };
-        let rows = Vec::from_iter(all.iter().filter(|action| action.state.borrow().is_open()).map(row));
-        (!rows.is_empty()).then(|| Block::table(("pending_actions", ""), ["action", "status"], rows))
+        let rows = Vec::from_iter(
+            all.iter()
+                .filter(|action| action.state.borrow().is_open())
+                .map(row),
+        );
+        (!rows.is_empty())
+            .then(|| Block::table(("pending_actions", ""), ["action", "status"], rows))
     }
 
     fn find(&self, id: &str) -> Result<Arc<Action>> {
@@ -340,14 +403,20 @@ impl Actions {
 
     pub(super) fn decision(&self, id: &str) -> Result<Reply> {
         let state = self.find(id)?.state.borrow().clone();
-        let State::Signed(file, _) = state else { return Err(not_found("this action has no decision file")) };
+        let State::Signed(file, _) = state else {
+            return Err(not_found("this action has no decision file"));
+        };
         Ok(Reply::File(format!("decision-{id:.8}.bin"), file))
     }
 
     pub(super) async fn confirm(&self, id: &str, site: &Arc<Site>, key: &KeyFile) -> Result<Reply> {
         let action = self.find(id)?;
         let mut state = action.state.subscribe();
-        let plan = action.plan.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let plan = action
+            .plan
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
         if let Some(plan) = plan {
             let action = action.clone();
             let site = site.clone();
@@ -358,7 +427,9 @@ impl Actions {
                 let outcome = outcome.unwrap_or_else(|error| State::Failed(error, None));
                 action.state.send_replace(outcome.clone());
                 if let State::Failed(_, Some((id, until_ms))) = outcome {
-                    action.state.send_replace(Box::pin(follow(&site, id, until_ms)).await);
+                    action
+                        .state
+                        .send_replace(Box::pin(follow(&site, id, until_ms)).await);
                 }
             }));
         }

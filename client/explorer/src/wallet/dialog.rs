@@ -81,10 +81,15 @@ impl<'a> Dialog<'a> {
     #[must_use]
     pub(super) fn field(&mut self, field: Field) -> Input<'a> {
         let name = field.name;
-        self.form
-            .fields
-            .push(Field { value: self.values.0.get(name).cloned().unwrap_or(field.value), ..field });
-        Input { name, values: self.values, file: self.file }
+        self.form.fields.push(Field {
+            value: self.values.0.get(name).cloned().unwrap_or(field.value),
+            ..field
+        });
+        Input {
+            name,
+            values: self.values,
+            file: self.file,
+        }
     }
 
     /// Reads a parameter of the URL, and passes it on in the form.
@@ -114,13 +119,24 @@ impl<'a> Dialog<'a> {
         let [title, about] = self.heading.unwrap_or_default();
         let about = (!about.is_empty()).then(|| Block::text(about));
         Ok(Document::new(title)
-            .section("", error.into_iter().chain(about).chain([Block::Form(self.form)]))
+            .section(
+                "",
+                error
+                    .into_iter()
+                    .chain(about)
+                    .chain([Block::Form(self.form)]),
+            )
             .into())
     }
 
     /// Returns the given reference, or else a new one, so that an action counts once if it is sent again.
     pub(super) fn reference(&self) -> String {
-        Input { name: "reference", values: self.values, file: None }.or_new_reference()
+        Input {
+            name: "reference",
+            values: self.values,
+            file: None,
+        }
+        .or_new_reference()
     }
 }
 
@@ -142,7 +158,10 @@ impl<'a> Input<'a> {
     }
 
     pub(super) fn or_new_reference(self) -> String {
-        self.filled().map_or_else(|| format!("wallet-{:.16}", secret()), |own| own.text().into())
+        self.filled().map_or_else(
+            || format!("wallet-{:.16}", secret()),
+            |own| own.text().into(),
+        )
     }
 
     pub(super) fn choice<T: DeserializeOwned>(self) -> Result<T> {
@@ -150,8 +169,12 @@ impl<'a> Input<'a> {
     }
 
     pub(super) fn units(self, decimals: u8) -> Result<u64> {
-        let rule = tr!("write an amount such as 12, with at most {} decimals and no commas", decimals);
-        parse_amount(self.text(), decimals).map_err(|why| invalid(if is_chinese() { rule } else { why }))
+        let rule = tr!(
+            "write an amount such as 12, with at most {} decimals and no commas",
+            decimals
+        );
+        parse_amount(self.text(), decimals)
+            .map_err(|why| invalid(if is_chinese() { rule } else { why }))
     }
 
     pub(super) fn point(self) -> Result<u64> {

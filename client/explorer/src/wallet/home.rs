@@ -15,7 +15,10 @@ use crate::site::Visit;
 const RECENT: u32 = 8;
 
 fn forms(names: &[&'static str]) -> Vec<(&'static str, String)> {
-    names.iter().map(|name| (*name, format!("/do/{name}"))).collect()
+    names
+        .iter()
+        .map(|name| (*name, format!("/do/{name}")))
+        .collect()
 }
 
 pub(super) async fn page(
@@ -38,7 +41,10 @@ pub(super) async fn page(
     let history = recent(visit, account, RECENT)
         .await?
         .into_iter()
-        .chain([Block::Links(vec![("all_transactions", account_path(&account))])]);
+        .chain([Block::Links(vec![(
+            "all_transactions",
+            account_path(&account),
+        )])]);
     let mut more = forms(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
     // A phrase cannot hold the account and the earlier keys of a replacement key.
     let has_phrase = has_phrase && account == wmall_ledger::AccountId::of(&key.public());
@@ -49,13 +55,17 @@ pub(super) async fn page(
         Block::Links(more),
     ];
     // A validator of an earlier release does not know the query.
-    let protection: Protection =
-        visit.query("recovery", serde_json::json!({ "protection": account })).await.unwrap_or_default();
+    let protection: Protection = visit
+        .query("recovery", serde_json::json!({ "protection": account }))
+        .await
+        .unwrap_or_default();
     let warning = [
         Block::text("Someone has asked to replace your key. Object unless that was you."),
         Block::Links(forms(&["keep_my_key"])),
     ];
-    let warning = warning.into_iter().filter(|_| !protection.requests.is_empty());
+    let warning = warning
+        .into_iter()
+        .filter(|_| !protection.requests.is_empty());
     Ok(Document::new("Your points")
         .live()
         .section(
@@ -73,13 +83,17 @@ pub(super) async fn page(
 pub(super) fn sign_in(key: &KeyFile, challenge: &str) -> Result<Reply> {
     let signed = sign_challenge(challenge, key, &key.account());
     let (url, response) = signed.ok_or_else(|| {
-        invalid("this is not a challenge").hint("Copy the whole text from the explorer's sign-in page.")
+        invalid("this is not a challenge")
+            .hint("Copy the whole text from the explorer's sign-in page.")
     })?;
     let warning = tr!(
         "Paste this response only into the page at {}. Whoever has it can see your account, but cannot spend from it.",
         url
     );
     Ok(Document::new("Sign in to explorer")
-        .section("", [Block::text(warning), Block::Code("response", response)])
+        .section(
+            "",
+            [Block::text(warning), Block::Code("response", response)],
+        )
         .into())
 }

@@ -29,60 +29,85 @@ pub(super) struct Keystore {
 }
 
 fn phrase_of(key: &KeyFile) -> String {
-    Mnemonic::from_entropy(&key.seed()).map(|words| words.to_string()).unwrap_or_default()
+    Mnemonic::from_entropy(&key.seed())
+        .map(|words| words.to_string())
+        .unwrap_or_default()
 }
 
 /// Reads a seed phrase in any case, with any separators and numbering between its words.
 fn key_of(phrase: &str) -> Result<KeyFile> {
     let phrase = phrase.to_lowercase();
-    let words =
-        Vec::from_iter(phrase.split(|letter: char| !letter.is_alphabetic()).filter(|word| !word.is_empty()));
+    let words = Vec::from_iter(
+        phrase
+            .split(|letter: char| !letter.is_alphabetic())
+            .filter(|word| !word.is_empty()),
+    );
     if words.len() != 24 {
-        return Err(invalid(tr!("a seed phrase has 24 words, but this has {}", words.len())));
+        return Err(invalid(tr!(
+            "a seed phrase has 24 words, but this has {}",
+            words.len()
+        )));
     }
     let seed = Mnemonic::parse_normalized(&words.join(" ")).map_err(|why| match why {
-        bip39::Error::UnknownWord(at) => invalid(tr!("word {} is not a word of seed phrases", at + 1)),
+        bip39::Error::UnknownWord(at) => {
+            invalid(tr!("word {} is not a word of seed phrases", at + 1))
+        }
         _ => invalid("a word is wrong, or the words are in another order"),
     })?;
-    seed.to_entropy().try_into().map(KeyFile::of_seed).map_err(|_| invalid("the phrase is too short"))
+    seed.to_entropy()
+        .try_into()
+        .map(KeyFile::of_seed)
+        .map_err(|_| invalid("the phrase is too short"))
 }
 
 /// Writes a new keystore. An existing file is never replaced.
 fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     let passphrase = form.0.get("passphrase").map_or("", String::as_str);
     if passphrase.chars().count() < MIN_PASSPHRASE {
-        return Err(invalid(tr!("the passphrase needs at least {} characters", MIN_PASSPHRASE)));
+        return Err(invalid(tr!(
+            "the passphrase needs at least {} characters",
+            MIN_PASSPHRASE
+        )));
     }
     if form.0.get("again").map(String::as_str) != Some(passphrase) {
         return Err(invalid("the two passphrases differ"));
     }
     // A crash or a full disk leaves only the temporary file, never a damaged keystore.
     let part = file.with_extension(format!("part-{:.8}", crate::sign_in::secret()));
-    let sync = || std::fs::File::open(std::path::absolute(file)?.parent().unwrap_or(file))?.sync_all();
+    let sync =
+        || std::fs::File::open(std::path::absolute(file)?.parent().unwrap_or(file))?.sync_all();
     let sealed = key.seal(&part, passphrase).map_err(|why| why.to_string());
-    let linked = sealed
-        .and_then(|()| std::fs::hard_link(&part, file).and_then(|()| sync()).map_err(|why| why.to_string()));
+    let linked = sealed.and_then(|()| {
+        std::fs::hard_link(&part, file)
+            .and_then(|()| sync())
+            .map_err(|why| why.to_string())
+    });
     let _ = std::fs::remove_file(&part);
     let hint = "Free some space, or choose another file with wmall wallet open --keystore FILE.";
-    linked.map_err(|why| unavailable("local", tr!("cannot write {}: {}", file.display(), why)).hint(hint))
+    linked.map_err(|why| {
+        unavailable("local", tr!("cannot write {}: {}", file.display(), why)).hint(hint)
+    })
 }
 
 /// Creates or restores the keystore if there is none, and then opens it. A second click therefore does the same.
 fn open(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
-    let restored = (action == "restore").then(|| key_of(form.text("phrase"))).transpose()?;
+    let restored = (action == "restore")
+        .then(|| key_of(form.text("phrase")))
+        .transpose()?;
     if !file.exists() && ["create", "restore"].contains(&action) {
-        let key =
-            restored.clone().map_or_else(KeyFile::generate, Ok).map_err(|why| unavailable("local", why))?;
+        let key = restored
+            .clone()
+            .map_or_else(KeyFile::generate, Ok)
+            .map_err(|why| unavailable("local", why))?;
         create(file, &key, form)?;
     }
     let hint = "If you have forgotten it, run wmall wallet open --keystore NEW-FILE and restore the wallet from its seed phrase.";
-    let key =
-        KeyFile::unseal(file, form.0.get("passphrase").map_or("", String::as_str)).map_err(
-            |why| match why {
-                SealError::Passphrase(_) => denied("the passphrase is wrong", hint),
-                SealError::File(why) => unavailable("local", why).hint(hint),
-            },
-        )?;
+    let key = KeyFile::unseal(file, form.0.get("passphrase").map_or("", String::as_str)).map_err(
+        |why| match why {
+            SealError::Passphrase(_) => denied("the passphrase is wrong", hint),
+            SealError::File(why) => unavailable("local", why).hint(hint),
+        },
+    )?;
     match restored {
         Some(other) if other.public() != key.public() => {
             Err(invalid("the keystore already has another key").hint(hint))
@@ -100,14 +125,26 @@ fn first_page(notice: Vec<Block>) -> Document {
         ]
     };
     let phrase = Field::new("textarea", "phrase", "Seed phrase").hint("The 24 words, in order.");
-    let restore = Form::post("/keystore/restore", [&[phrase][..], &passphrases()].concat(), "Restore wallet");
+    let restore = Form::post(
+        "/keystore/restore",
+        [&[phrase][..], &passphrases()].concat(),
+        "Restore wallet",
+    );
     let page = Document::new("Welcome");
-    (if notice.is_empty() { page } else { page.section("", notice) })
-        .half(
-            "Create a wallet",
-            [Block::Form(Form::post("/keystore/create", passphrases(), "Create wallet"))],
-        )
-        .half("Restore a wallet", [Block::Form(restore)])
+    (if notice.is_empty() {
+        page
+    } else {
+        page.section("", notice)
+    })
+    .half(
+        "Create a wallet",
+        [Block::Form(Form::post(
+            "/keystore/create",
+            passphrases(),
+            "Create wallet",
+        ))],
+    )
+    .half("Restore a wallet", [Block::Form(restore)])
 }
 
 fn phrase_page(key: &KeyFile) -> Document {
@@ -124,8 +161,14 @@ fn phrase_page(key: &KeyFile) -> Document {
 impl Keystore {
     pub(super) fn new(source: KeySource) -> Self {
         match source {
-            KeySource::Keystore(file) => Self { file: Some(Arc::new(file.into())), key: None.into() },
-            KeySource::Plain(key) => Self { file: None, key: Some(*key).into() },
+            KeySource::Keystore(file) => Self {
+                file: Some(Arc::new(file.into())),
+                key: None.into(),
+            },
+            KeySource::Plain(key) => Self {
+                file: None,
+                key: Some(*key).into(),
+            },
         }
     }
 
@@ -135,7 +178,10 @@ impl Keystore {
 
     /// Returns the key, unless the wallet is locked.
     pub(super) fn key(&self) -> Option<KeyFile> {
-        self.key.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.key
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn set(&self, key: Option<KeyFile>) {
@@ -145,9 +191,19 @@ impl Keystore {
     /// Serves the paths under `/keystore`, and every path while the wallet is locked.
     pub(super) async fn respond(&self, request: &Request) -> Result<Reply> {
         let home = || Reply::Redirect("/".into());
-        let Some(file) = self.file.clone() else { return Ok(home()) };
-        let action = request.path.strip_prefix("/keystore/").unwrap_or_default().to_string();
-        let form = if request.is_post && !action.is_empty() { Some(request.form().await?) } else { None };
+        let Some(file) = self.file.clone() else {
+            return Ok(home());
+        };
+        let action = request
+            .path
+            .strip_prefix("/keystore/")
+            .unwrap_or_default()
+            .to_string();
+        let form = if request.is_post && !action.is_empty() {
+            Some(request.form().await?)
+        } else {
+            None
+        };
         if form.is_some() && action == "lock" {
             self.set(None);
             return Ok(home());
@@ -176,8 +232,14 @@ impl Keystore {
             "phrase" => ("Show your seed phrase", "/keystore/phrase", "Show"),
             _ => ("Unlock your wallet", "/keystore/unlock", "Unlock"),
         };
-        let form = Form::post(path, [Field::new("password", "passphrase", "Passphrase")], button);
-        Ok(Document::new(title).section("", notice.into_iter().chain([Block::Form(form)])).into())
+        let form = Form::post(
+            path,
+            [Field::new("password", "passphrase", "Passphrase")],
+            button,
+        );
+        Ok(Document::new(title)
+            .section("", notice.into_iter().chain([Block::Form(form)]))
+            .into())
     }
 }
 
@@ -194,13 +256,26 @@ mod tests {
             phrase.starts_with("legal winner thank year wave") && phrase.ends_with("worth title"),
             "{phrase}"
         );
-        let numbered: String =
-            phrase.split(' ').enumerate().map(|(at, word)| format!("{}. {word},\r\n", at + 1)).collect();
-        for written in [&phrase, &numbered, &format!("\u{feff} {}\u{a0}", phrase.to_uppercase())] {
+        let numbered: String = phrase
+            .split(' ')
+            .enumerate()
+            .map(|(at, word)| format!("{}. {word},\r\n", at + 1))
+            .collect();
+        for written in [
+            &phrase,
+            &numbered,
+            &format!("\u{feff} {}\u{a0}", phrase.to_uppercase()),
+        ] {
             assert_eq!(key_of(written).unwrap().public(), key.public());
         }
         for (wrong, reason) in [("winer", "word 2 "), ("", "has 23"), ("zoo", "is wrong")] {
-            assert!(key_of(&phrase.replacen("winner", wrong, 1)).err().unwrap().reason.contains(reason));
+            assert!(
+                key_of(&phrase.replacen("winner", wrong, 1))
+                    .err()
+                    .unwrap()
+                    .reason
+                    .contains(reason)
+            );
         }
     }
 }

@@ -88,13 +88,29 @@ impl Wallet {
     /// # Errors
     ///
     /// Fails if the port is in use.
-    pub async fn bind(chain: ChainClient, store: Option<Client>, options: WalletOptions) -> io::Result<Self> {
-        let listener = Bounded::bind((Ipv4Addr::LOCALHOST, options.port).into(), None, CONNECTIONS).await?;
+    pub async fn bind(
+        chain: ChainClient,
+        store: Option<Client>,
+        options: WalletOptions,
+    ) -> io::Result<Self> {
+        let listener = Bounded::bind(
+            (Ipv4Addr::LOCALHOST, options.port).into(),
+            None,
+            CONNECTIONS,
+        )
+        .await?;
         let server = Server {
-            carts: Arc::new(Carts::new(options.cart_directory, chain.genesis().id().0.into())),
+            carts: Arc::new(Carts::new(
+                options.cart_directory,
+                chain.genesis().id().0.into(),
+            )),
             address_secret: options.address_secret,
             site: Arc::new(Site::new(chain, store)),
-            host: format!("wallet-{:.20}.localhost:{}", secret(), listener.local_addr()?.address.port()),
+            host: format!(
+                "wallet-{:.20}.localhost:{}",
+                secret(),
+                listener.local_addr()?.address.port()
+            ),
             link_key: secret(),
             is_link_used: AtomicBool::new(false),
             session: secret(),
@@ -102,7 +118,10 @@ impl Wallet {
             member_secret: options.member_secret,
             actions: Actions::default(),
         };
-        Ok(Self { server: Arc::new(server), listener })
+        Ok(Self {
+            server: Arc::new(server),
+            listener,
+        })
     }
 
     /// Sends messages and delivery addresses through this explorer. Only the first call has an effect.
@@ -112,7 +131,10 @@ impl Wallet {
 
     /// Returns the link that opens the wallet once.
     pub fn link(&self) -> String {
-        format!("http://{}/open?key={}", self.server.host, self.server.link_key)
+        format!(
+            "http://{}/open?key={}",
+            self.server.host, self.server.link_key
+        )
     }
 
     /// Serves until the future is dropped.
@@ -150,8 +172,13 @@ impl Server {
         if !has_session {
             return Err(denied("this browser has not opened the wallet", REOPEN));
         }
-        if request.is_post && request.header(header::ORIGIN).strip_prefix("http://") != Some(&self.host) {
-            return Err(denied("the form was sent from another site", "Nothing was signed."));
+        if request.is_post
+            && request.header(header::ORIGIN).strip_prefix("http://") != Some(&self.host)
+        {
+            return Err(denied(
+                "the form was sent from another site",
+                "Nothing was signed.",
+            ));
         }
         Ok((request.path == "/open").then_some(home))
     }
@@ -186,30 +213,53 @@ impl Server {
     async fn route(&self, request: &Request, visit: &Visit<'_>, key: &KeyFile) -> Result<Reply> {
         let query = &request.query;
         match (request.is_post, &request.segments()[..]) {
-            (false, []) => home::page(visit, key, self.keystore.is_encrypted(), self.actions.pending())
-                .boxed()
-                .await
-                .map(Reply::Page),
+            (false, []) => home::page(
+                visit,
+                key,
+                self.keystore.is_encrypted(),
+                self.actions.pending(),
+            )
+            .boxed()
+            .await
+            .map(Reply::Page),
             (false, ["do", name]) => self.form(visit, key, name, query, None).boxed().await,
             (true, ["do", name]) => {
                 let (values, file) = request.upload().await?;
-                self.form(visit, key, name, &values, Some(&file)).boxed().await
-            }
-            (false, ["cart"]) => {
-                mall::cart_page::page(visit, &self.carts, &key.account()).boxed().await.map(Reply::Page)
-            }
-            (true, ["cart", action]) => {
-                mall::cart_page::change(visit, &self.carts, &key.account(), action, &request.form().await?)
+                self.form(visit, key, name, &values, Some(&file))
                     .boxed()
                     .await
             }
+            (false, ["cart"]) => mall::cart_page::page(visit, &self.carts, &key.account())
+                .boxed()
+                .await
+                .map(Reply::Page),
+            (true, ["cart", action]) => {
+                mall::cart_page::change(
+                    visit,
+                    &self.carts,
+                    &key.account(),
+                    action,
+                    &request.form().await?,
+                )
+                .boxed()
+                .await
+            }
             (is_post, ["orders", id, "address"]) => {
-                let secrets =
-                    Vec::from_iter(self.address_secret.iter().cloned().chain(AddressSecret::all_of(key)));
-                mall::address::page(visit, key, parsed(id)?, &secrets, is_post).boxed().await.map(Reply::Page)
+                let secrets = Vec::from_iter(
+                    self.address_secret
+                        .iter()
+                        .cloned()
+                        .chain(AddressSecret::all_of(key)),
+                );
+                mall::address::page(visit, key, parsed(id)?, &secrets, is_post)
+                    .boxed()
+                    .await
+                    .map(Reply::Page)
             }
             (_, ["messages"]) => {
-                mall::messages::respond(visit, key, self.address_secret.as_ref(), request).boxed().await
+                mall::messages::respond(visit, key, self.address_secret.as_ref(), request)
+                    .boxed()
+                    .await
             }
             (false, ["request"]) => request::page(visit, query).boxed().await.map(Reply::Page),
             (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),
@@ -221,7 +271,11 @@ impl Server {
 
     async fn respond(&self, request: &Request) -> Response {
         let brand = "Wmall Wallet";
-        let bare = Frame { brand, footer: "Your key stays on this machine.".into(), ..Frame::default() };
+        let bare = Frame {
+            brand,
+            footer: "Your key stays on this machine.".into(),
+            ..Frame::default()
+        };
         if let Some(reply) = self.guard(request).transpose() {
             return request.respond(reply, bare);
         }
@@ -231,11 +285,21 @@ impl Server {
         };
         match self.site.visit(Some(key.account()), false).boxed().await {
             Ok(visit) => {
-                let visit = Visit { can_sign: true, ..visit };
-                let leave = self.keystore.is_encrypted().then_some(("Lock", "/keystore/lock"));
+                let visit = Visit {
+                    can_sign: true,
+                    ..visit
+                };
+                let leave = self
+                    .keystore
+                    .is_encrypted()
+                    .then_some(("Lock", "/keystore/lock"));
                 request.respond(
                     self.route(request, &visit, &key).boxed().await,
-                    Frame { brand, leave, ..visit.frame() },
+                    Frame {
+                        brand,
+                        leave,
+                        ..visit.frame()
+                    },
                 )
             }
             // The outcome of an action matters most while no validator responds.

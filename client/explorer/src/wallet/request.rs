@@ -29,7 +29,10 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
         .find(given.text("asset"))
         .ok_or_else(|| invalid("the request names no asset of this chain"))?;
     let units = parse_amount(given.text("amount"), asset.decimals).map_err(invalid)?;
-    if units == 0 || given.text("memo").len() > MAX_MEMO || given.text("reference").len() > MAX_REFERENCE {
+    if units == 0
+        || given.text("memo").len() > MAX_MEMO
+        || given.text("reference").len() > MAX_REFERENCE
+    {
         return Err(invalid(tr!(
             "a request needs an amount above 0, and at most {} bytes of memo and {} of reference",
             MAX_MEMO,
@@ -42,7 +45,13 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
         given.text("memo"),
         given.text("reference"),
     ];
-    Ok(Params(FIELDS.iter().zip(values).map(|(name, value)| (name.to_string(), value.into())).collect()))
+    Ok(Params(
+        FIELDS
+            .iter()
+            .zip(values)
+            .map(|(name, value)| (name.to_string(), value.into()))
+            .collect(),
+    ))
 }
 
 /// Gives a request a reference, so that paying it twice counts once, and leads to its page. References count per payer,
@@ -55,23 +64,40 @@ pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Resu
     };
     Ok(Reply::Redirect(checked(visit, form)?.url(
         "/request",
-        &[("reference", &reference), ("to", &address), ("since", &visit.status.final_height.to_string())],
+        &[
+            ("reference", &reference),
+            ("to", &address),
+            ("since", &visit.status.final_height.to_string()),
+        ],
     )))
 }
 
 /// Returns the state of a request. It is paid once a proven transfer has its asset, amount and reference.
-async fn status(visit: &Visit<'_>, payee: AccountId, fields: &Params, from_height: u64) -> Result<Cell> {
+async fn status(
+    visit: &Visit<'_>,
+    payee: AccountId,
+    fields: &Params,
+    from_height: u64,
+) -> Result<Cell> {
     const PAGES: usize = 10;
     let unknown = cells::badge("unknown", "warning");
-    let Some(wanted) =
-        visit.names.find(fields.text("asset")).filter(|_| visit.status.first_indexed.is_some())
+    let Some(wanted) = visit
+        .names
+        .find(fields.text("asset"))
+        .filter(|_| visit.status.first_indexed.is_some())
     else {
         return Ok(unknown);
     };
     let amount = parse_amount(fields.text("amount"), wanted.decimals).map_err(invalid)?;
     let pays = |found: &Transaction| match Act::of(&found.unsigned.body) {
-        Some(Act::Transfer { asset, to, units, note }) => {
-            (asset, to, units) == (wanted.id, payee, amount) && note.reference == fields.text("reference")
+        Some(Act::Transfer {
+            asset,
+            to,
+            units,
+            note,
+        }) => {
+            (asset, to, units) == (wanted.id, payee, amount)
+                && note.reference == fields.text("reference")
         }
         _ => false,
     };
@@ -82,7 +108,10 @@ async fn status(visit: &Visit<'_>, payee: AccountId, fields: &Params, from_heigh
         direction: Some(Direction::In),
     };
     for _ in 0..PAGES {
-        let page = visit.rpc.activity(Feed::Account(payee.into()), filter, 100).await?;
+        let page = visit
+            .rpc
+            .activity(Feed::Account(payee.into()), filter, 100)
+            .await?;
         let found = page
             .entries
             .iter()
@@ -109,32 +138,58 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     if !visit.viewer.accounts.contains(&to) {
         return Err(invalid("this request is not for your account"));
     }
-    let uri = fields.url(&format!("wmall:{}", to.address()), &[]).replace('+', "%20");
+    let uri = fields
+        .url(&format!("wmall:{}", to.address()), &[])
+        .replace('+', "%20");
     let uri = format!("{uri}&chain={}", chain(visit));
     let code = QrCode::encode_text(&uri, QrCodeEcc::Medium)
         .map_err(|_| invalid("the request is too long for a QR code"))?;
-    let rows = (0..code.size()).map(|y| (0..code.size()).map(|x| code.get_module(x, y)).collect()).collect();
-    let amount = ("amount", cells::words(format!("{} {}", fields.text("amount"), fields.text("asset"))));
-    let notes = ["memo", "reference"].into_iter().filter(|name| !fields.text(name).is_empty());
-    let status = ("status", status(visit, to, &fields, query.optional("since")?.unwrap_or(0)).await?);
+    let rows = (0..code.size())
+        .map(|y| (0..code.size()).map(|x| code.get_module(x, y)).collect())
+        .collect();
+    let amount = (
+        "amount",
+        cells::words(format!(
+            "{} {}",
+            fields.text("amount"),
+            fields.text("asset")
+        )),
+    );
+    let notes = ["memo", "reference"]
+        .into_iter()
+        .filter(|name| !fields.text(name).is_empty());
+    let status = (
+        "status",
+        status(visit, to, &fields, query.optional("since")?.unwrap_or(0)).await?,
+    );
     let facts = [amount, ("payee", visit.account(&to)), status]
         .into_iter()
         .chain(notes.map(|name| (name, cells::words(fields.text(name)))))
         .collect();
-    let text =
-        "Give this text to the payer, who pastes it under \"Pay request\". Each payer can pay it once.";
+    let text = "Give this text to the payer, who pastes it under \"Pay request\". Each payer can pay it once.";
     Ok(Document::new("Payment request")
         .live()
-        .half("", [Block::Facts(facts), Block::text(text), Block::Code("uri", uri)])
+        .half(
+            "",
+            [
+                Block::Facts(facts),
+                Block::text(text),
+                Block::Code("uri", uri),
+            ],
+        )
         .half("", [Block::Qr(rows)]))
 }
 
 /// Returns the payee, the fields and the chain of a request, which may be wrapped and surrounded by other text.
 fn parse(text: &str) -> Option<(AccountId, Params, String)> {
-    let text = text.split_whitespace().collect::<String>().replace("&amp;", "&");
+    let text = text
+        .split_whitespace()
+        .collect::<String>()
+        .replace("&amp;", "&");
     let (to, query) = text.rsplit_once("wmall:")?.1.split_once('?')?;
     let (fields, chain) = query.split_once("&chain=")?;
-    let fields = Some(Params::parse(fields.as_bytes())).filter(|all| !all.text("reference").is_empty())?;
+    let fields =
+        Some(Params::parse(fields.as_bytes())).filter(|all| !all.text("reference").is_empty())?;
     Some((to.parse().ok()?, fields, chain.get(..16)?.into()))
 }
 
@@ -147,7 +202,9 @@ pub(super) fn read(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     if of_chain != chain(visit) {
         return Err(invalid("this request is for another chain"));
     }
-    Ok(Reply::Redirect(checked(visit, &given)?.url("/do/send", &[("to", &to.address())])))
+    Ok(Reply::Redirect(
+        checked(visit, &given)?.url("/do/send", &[("to", &to.address())]),
+    ))
 }
 
 #[cfg(test)]
@@ -156,11 +213,19 @@ mod tests {
 
     #[test]
     fn a_pasted_request_keeps_its_reference_or_is_rejected() {
-        let uri =
-            format!("wmall:{}?amount=1&reference=r1&chain=0123456789abcdef", AccountId([1; 32]).address());
-        let wrapped = format!("Pay this:\n{}.\nThanks, Bob", uri.replace("r1&", "r\n1&amp;"));
+        let uri = format!(
+            "wmall:{}?amount=1&reference=r1&chain=0123456789abcdef",
+            AccountId([1; 32]).address()
+        );
+        let wrapped = format!(
+            "Pay this:\n{}.\nThanks, Bob",
+            uri.replace("r1&", "r\n1&amp;")
+        );
         let (_, fields, chain) = parse(&wrapped).unwrap();
-        assert_eq!((fields.text("reference"), &*chain), ("r1", "0123456789abcdef"));
+        assert_eq!(
+            (fields.text("reference"), &*chain),
+            ("r1", "0123456789abcdef")
+        );
         assert!((0..uri.len()).all(|cut| parse(&uri[..cut]).is_none()));
         assert!(parse(&uri.replace("&reference=r1", "")).is_none());
     }

@@ -26,14 +26,20 @@ impl Dialog<'_> {
             Intent::Decide(body) if self.chain.association().await?.since_ms.is_none() => {
                 // Lane 0 is for changes of the validators. Two open drafts in one lane exclude each other.
                 let lane = 1 + wmall_runtime::random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
-                self.review_decision(self.chain.draft_in_lane(body, lane).await?).await?
+                self.review_decision(self.chain.draft_in_lane(body, lane).await?)
+                    .await?
             }
             Intent::Decide(body) => {
                 // Every member reads the title, whatever its language.
-                let title =
-                    language::IS_CHINESE.sync_scope(false, || words::action(&self.visit.names, &body, None));
-                let motion = Motion::new(&title[..title.floor_char_boundary(MAX_TITLE)], "", vec![body]);
-                self.review_own(gov::Act::Propose(motion.map_err(invalid)?).body(), None).await?
+                let title = language::IS_CHINESE
+                    .sync_scope(false, || words::action(&self.visit.names, &body, None));
+                let motion = Motion::new(
+                    &title[..title.floor_char_boundary(MAX_TITLE)],
+                    "",
+                    vec![body],
+                );
+                self.review_own(gov::Act::Propose(motion.map_err(invalid)?).body(), None)
+                    .await?
             }
         })
     }
@@ -42,7 +48,8 @@ impl Dialog<'_> {
         if let PlanError::Rejected(rejection) = &mut error {
             let english = rejection.render(&mut words::style(&self.visit.names));
             rejection.details = rejection.details.as_ref().map(language::message);
-            rejection.reason = language::word(&rejection.render(&mut words::style(&self.visit.names))).into();
+            rejection.reason =
+                language::word(&rejection.render(&mut words::style(&self.visit.names))).into();
             if language::is_chinese() && rejection.reason == english {
                 let meaning = wmall_chain_runtime::explain(rejection.code);
                 rejection.reason = format!("{} ({})", language::word(&meaning), rejection.reason);
@@ -56,50 +63,99 @@ impl Dialog<'_> {
         let mut facts = self.facts.clone();
         if self
             .chain
-            .reference(&unsigned.sender, description(&unsigned.body, None).text("reference"))
+            .reference(
+                &unsigned.sender,
+                description(&unsigned.body, None).text("reference"),
+            )
             .await?
             .is_some()
         {
             facts.push((
                 "already_done",
-                cells::words(tr!("You have used this reference, so signing has no effect.")),
+                cells::words(tr!(
+                    "You have used this reference, so signing has no effect."
+                )),
             ));
         }
         let mut others = accounts(unsigned);
         others.retain(|other| *other != unsigned.sender && !names.programs.contains_key(other));
-        facts.extend(others.iter().map(|other| ("address", cells::id(other.address()))));
+        facts.extend(
+            others
+                .iter()
+                .map(|other| ("address", cells::id(other.address()))),
+        );
         facts.extend(words::notes(names, &unsigned.body));
         let fee = match fee {
             0 => Cell::new(tr!("none"), serde_json::Value::Null),
             _ => names.amount_cell(AssetId(self.chain.parameters().await?.fees.asset), fee),
         };
         facts.push(("fee", fee));
-        Ok(Review { summary: words::action(names, &unsigned.body, None), facts, plan })
+        Ok(Review {
+            summary: words::action(names, &unsigned.body, None),
+            facts,
+            plan,
+        })
     }
 
     async fn review_own(&self, body: Body, checkout: Option<Checkout>) -> Result<Review> {
-        let plan = self.chain.planner(self.key).plan(body).await.map_err(|error| self.with_names(error))?;
-        self.review(&plan.unsigned().clone(), plan.fee(), Plan::Own(plan.into(), checkout.map(Box::new)))
+        let plan = self
+            .chain
+            .planner(self.key)
+            .plan(body)
             .await
+            .map_err(|error| self.with_names(error))?;
+        self.review(
+            &plan.unsigned().clone(),
+            plan.fee(),
+            Plan::Own(plan.into(), checkout.map(Box::new)),
+        )
+        .await
     }
 
     async fn review_decision(&self, decision: Transaction) -> Result<Review> {
-        let checked = self.chain.planner(self.key).check_draft(decision.clone(), SigningAs::Council).await?;
+        let checked = self
+            .chain
+            .planner(self.key)
+            .check_draft(decision.clone(), SigningAs::Council)
+            .await?;
         let unsigned = &decision.unsigned;
-        let signers = Vec::from_iter(decision.signatures.iter().map(|signed| show_key(&signed.key)));
-        if signers.len() < unsigned.signatures.into() && signers.contains(&show_key(&self.key.public())) {
-            return Err(invalid("you have signed this decision; pass it to another member")
-                .hint("Nothing was signed."));
+        let signers = Vec::from_iter(
+            decision
+                .signatures
+                .iter()
+                .map(|signed| show_key(&signed.key)),
+        );
+        if signers.len() < unsigned.signatures.into()
+            && signers.contains(&show_key(&self.key.public()))
+        {
+            return Err(
+                invalid("you have signed this decision; pass it to another member")
+                    .hint("Nothing was signed."),
+            );
         }
-        let fee = self.chain.check_decision(unsigned).await.map_err(|error| self.with_names(error))?;
-        let mut review = self.review(unsigned, fee, Plan::Decision(checked.into())).await?;
-        let signed = tr!("{} of {} {}", signers.len(), unsigned.signatures, signers.join(" "));
+        let fee = self
+            .chain
+            .check_decision(unsigned)
+            .await
+            .map_err(|error| self.with_names(error))?;
+        let mut review = self
+            .review(unsigned, fee, Plan::Decision(checked.into()))
+            .await?;
+        let signed = tr!(
+            "{} of {} {}",
+            signers.len(),
+            unsigned.signatures,
+            signers.join(" ")
+        );
         let action = decode_act(&unsigned.body).unwrap_or_default().1;
         review.facts.extend([
             ("decision", cells::id(Hex::from(unsigned.id()))),
             ("expires", cells::time(unsigned.valid_until_ms)),
             ("signatures", Cell::new(signed, signers)),
-            ("as_signed", Cell::new(action.to_string(), action).class("id")),
+            (
+                "as_signed",
+                Cell::new(action.to_string(), action).class("id"),
+            ),
         ]);
         Ok(review)
     }

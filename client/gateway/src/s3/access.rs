@@ -16,9 +16,14 @@ pub(super) async fn put_bucket_policy(
     request: S3Request<dto::PutBucketPolicyInput>,
 ) -> Reply<dto::PutBucketPolicyOutput> {
     let input = request.input;
-    let rights =
-        policy::parse(&input.bucket, &input.policy).map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
-    configure(call, &input.bucket, Setting::Policy(rights, Some(input.policy))).await
+    let rights = policy::parse(&input.bucket, &input.policy)
+        .map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
+    configure(
+        call,
+        &input.bucket,
+        Setting::Policy(rights, Some(input.policy)),
+    )
+    .await
 }
 
 pub(super) async fn get_bucket_policy(
@@ -30,7 +35,11 @@ pub(super) async fn get_bucket_policy(
     if rights.is_empty() {
         return Err(not_configured("NoSuchBucketPolicy"));
     }
-    let stored = call.client().document(bucket, Document::Policy).await.s3()?;
+    let stored = call
+        .client()
+        .document(bucket, Document::Policy)
+        .await
+        .s3()?;
     reply(dto::GetBucketPolicyOutput {
         policy: Some(stored.unwrap_or_else(|| policy::render(&request.input.bucket, &rights))),
     })
@@ -40,18 +49,30 @@ pub(super) async fn delete_bucket_policy(
     call: &Call,
     request: S3Request<dto::DeleteBucketPolicyInput>,
 ) -> Reply<dto::DeleteBucketPolicyOutput> {
-    configure(call, &request.input.bucket, Setting::Policy(Vec::new(), None)).await
+    configure(
+        call,
+        &request.input.bucket,
+        Setting::Policy(Vec::new(), None),
+    )
+    .await
 }
 
 pub(super) async fn get_bucket_policy_status(
     call: &Call,
     request: S3Request<dto::GetBucketPolicyStatusInput>,
 ) -> Reply<dto::GetBucketPolicyStatusOutput> {
-    let rights = call.client().sharing(bucket_name(&request.input.bucket)?).await.s3()?.rights;
-    let is_public =
-        rights.iter().any(|right| right.user.is_none()) || check_bucket(call, &request.input.bucket).await?;
+    let rights = call
+        .client()
+        .sharing(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?
+        .rights;
+    let is_public = rights.iter().any(|right| right.user.is_none())
+        || check_bucket(call, &request.input.bucket).await?;
     reply(dto::GetBucketPolicyStatusOutput {
-        policy_status: Some(dto::PolicyStatus { is_public: Some(is_public) }),
+        policy_status: Some(dto::PolicyStatus {
+            is_public: Some(is_public),
+        }),
     })
 }
 
@@ -66,14 +87,24 @@ pub(super) async fn put_public_access_block(
         rejects_rights: wanted.block_public_policy == Some(true),
         ignores_rights: wanted.restrict_public_buckets == Some(true),
     };
-    configure(call, &request.input.bucket, Setting::PublicBlock(Some(block))).await
+    configure(
+        call,
+        &request.input.bucket,
+        Setting::PublicBlock(Some(block)),
+    )
+    .await
 }
 
 pub(super) async fn get_public_access_block(
     call: &Call,
     request: S3Request<dto::GetPublicAccessBlockInput>,
 ) -> Reply<dto::GetPublicAccessBlockOutput> {
-    let block = call.client().sharing(bucket_name(&request.input.bucket)?).await.s3()?.block;
+    let block = call
+        .client()
+        .sharing(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?
+        .block;
     let block = block.ok_or_else(|| not_configured("NoSuchPublicAccessBlockConfiguration"))?;
     let configuration = dto::PublicAccessBlockConfiguration {
         block_public_acls: Some(block.rejects_public),
@@ -81,7 +112,9 @@ pub(super) async fn get_public_access_block(
         block_public_policy: Some(block.rejects_rights),
         restrict_public_buckets: Some(block.ignores_rights),
     };
-    reply(dto::GetPublicAccessBlockOutput { public_access_block_configuration: Some(configuration) })
+    reply(dto::GetPublicAccessBlockOutput {
+        public_access_block_configuration: Some(configuration),
+    })
 }
 
 pub(super) async fn delete_public_access_block(
@@ -102,10 +135,20 @@ fn grants(call: &Call, is_public: bool) -> Vec<dto::Grant> {
         }),
         permission: Some(dto::Permission::from_static(permission)),
     };
-    let public = is_public.then(|| grant("Group", "READ", dto::Owner::default(), Some(ALL_USERS.into())));
+    let public = is_public.then(|| {
+        grant(
+            "Group",
+            "READ",
+            dto::Owner::default(),
+            Some(ALL_USERS.into()),
+        )
+    });
     public
         .into_iter()
-        .chain(call.owner().map(|owner| grant("CanonicalUser", "FULL_CONTROL", owner, None)))
+        .chain(
+            call.owner()
+                .map(|owner| grant("CanonicalUser", "FULL_CONTROL", owner, None)),
+        )
         .collect()
 }
 
@@ -117,10 +160,16 @@ fn canned<'a>(
 ) -> S3Result<&'a str> {
     let essence = |all: Vec<dto::Grant>| {
         std::collections::BTreeSet::from_iter(all.into_iter().map(|grant| {
-            (grant.grantee.map(|to| (to.id, to.uri)), grant.permission.map(|what| what.as_str().to_string()))
+            (
+                grant.grantee.map(|to| (to.id, to.uri)),
+                grant.permission.map(|what| what.as_str().to_string()),
+            )
         }))
     };
-    match (name, policy.map(|policy| essence(policy.grants.unwrap_or_default()))) {
+    match (
+        name,
+        policy.map(|policy| essence(policy.grants.unwrap_or_default())),
+    ) {
         (Some(name), None) => Ok(name),
         (None, Some(given)) if given == essence(grants(call, false)) => Ok("private"),
         (None, Some(given)) if given == essence(grants(call, true)) => Ok("public-read"),
@@ -128,7 +177,10 @@ fn canned<'a>(
             NotImplemented,
             "only the grants of private and public-read are supported; use a bucket policy"
         )),
-        _ => Err(s3_error!(InvalidRequest, "the request needs either a canned ACL or grants")),
+        _ => Err(s3_error!(
+            InvalidRequest,
+            "the request needs either a canned ACL or grants"
+        )),
     }
 }
 
@@ -137,7 +189,10 @@ pub(super) async fn get_bucket_acl(
     request: S3Request<dto::GetBucketAclInput>,
 ) -> Reply<dto::GetBucketAclOutput> {
     reply(dto::GetBucketAclOutput {
-        grants: Some(grants(call, check_bucket(call, &request.input.bucket).await?)),
+        grants: Some(grants(
+            call,
+            check_bucket(call, &request.input.bucket).await?,
+        )),
         owner: call.owner(),
     })
 }
@@ -152,7 +207,10 @@ pub(super) async fn put_bucket_acl(
         input.acl.as_ref().map(|acl| acl.as_str()),
         input.access_control_policy,
     )?)?;
-    call.client().set_public(bucket_name(&input.bucket)?, is_public).await.s3()?;
+    call.client()
+        .set_public(bucket_name(&input.bucket)?, is_public)
+        .await
+        .s3()?;
     reply(dto::PutBucketAclOutput {})
 }
 
@@ -160,8 +218,11 @@ pub(super) async fn get_object_acl(
     call: &Call,
     request: S3Request<dto::GetObjectAclInput>,
 ) -> Reply<dto::GetObjectAclOutput> {
-    let version =
-        version_ref(&request.input.bucket, &request.input.key, request.input.version_id.as_deref())?;
+    let version = version_ref(
+        &request.input.bucket,
+        &request.input.key,
+        request.input.version_id.as_deref(),
+    )?;
     call.version(&version, false).await?;
     let is_public = call
         .gateway
@@ -184,11 +245,21 @@ pub(super) async fn put_object_acl(
     let input = request.input;
     let version = version_ref(&input.bucket, &input.key, input.version_id.as_deref())?;
     call.version(&version, false).await?;
-    let acl = canned(call, input.acl.as_ref().map(|acl| acl.as_str()), input.access_control_policy)?;
+    let acl = canned(
+        call,
+        input.acl.as_ref().map(|acl| acl.as_str()),
+        input.access_control_policy,
+    )?;
     let place = (version.bucket, version.name);
     write::admit(call, &place, None).await?;
     // s3cmd copies an ACL along with its object, and tolerates only 501.
     let checked = write::admit(call, &place, Some(acl)).await;
-    checked.map_err(|error| recode(error, S3ErrorCode::AccessDenied, S3ErrorCode::NotImplemented))?;
+    checked.map_err(|error| {
+        recode(
+            error,
+            S3ErrorCode::AccessDenied,
+            S3ErrorCode::NotImplemented,
+        )
+    })?;
     reply(dto::PutObjectAclOutput::default())
 }

@@ -17,40 +17,66 @@ pub(super) async fn create_bucket(
     request: S3Request<dto::CreateBucketInput>,
 ) -> S3Result<S3Response<dto::CreateBucketOutput>> {
     let (input, region) = (request.input, &call.gateway.region);
-    let is_public = input.acl.map_or(Ok(false), |acl| super::write::is_public_acl(acl.as_str()))?;
+    let is_public = input
+        .acl
+        .map_or(Ok(false), |acl| super::write::is_public_acl(acl.as_str()))?;
     let is_locking = input.object_lock_enabled_for_bucket == Some(true);
-    let wanted =
-        input.create_bucket_configuration.and_then(|configuration| configuration.location_constraint);
+    let wanted = input
+        .create_bucket_configuration
+        .and_then(|configuration| configuration.location_constraint);
     if wanted.is_some_and(|wanted| !wanted.as_str().is_empty() && wanted.as_str() != region) {
-        return Err(s3_error!(InvalidLocationConstraint, "this gateway's region is {region}"));
+        return Err(s3_error!(
+            InvalidLocationConstraint,
+            "this gateway's region is {region}"
+        ));
     }
     let name = bucket_name(&input.bucket)?;
     // Tools create their bucket before each upload, also with a key that may only write to it.
     let existing = call.client().is_public(name.clone()).await;
-    if existing.as_ref().is_err_and(|error| error.code() == ErrorCode::Denied) {
-        return Err(s3_error!(BucketAlreadyExists, "the bucket exists, and the key has no access to it"));
+    if existing
+        .as_ref()
+        .is_err_and(|error| error.code() == ErrorCode::Denied)
+    {
+        return Err(s3_error!(
+            BucketAlreadyExists,
+            "the bucket exists, and the key has no access to it"
+        ));
     } else if existing.is_err() {
         if !s3s::path::check_bucket_name(&input.bucket)
             || [".-", "-."].iter().any(|bad| input.bucket.contains(bad))
         {
-            return Err(s3_error!(InvalidBucketName, "a new bucket's name must follow the rules of S3"));
+            return Err(s3_error!(
+                InvalidBucketName,
+                "a new bucket's name must follow the rules of S3"
+            ));
         }
-        call.client().create_bucket(name.clone(), None, BucketRules::default()).await.s3()?;
+        call.client()
+            .create_bucket(name.clone(), None, BucketRules::default())
+            .await
+            .s3()?;
         if let Err(error) = set_up(call, &name, is_public, is_locking).await {
             // A retry must not find a bucket that lacks its settings.
             let _ = call.client().remove_bucket(name, false).await;
             return Err(error);
         }
     } else if region != DEFAULT_REGION || is_locking || is_public && !existing.s3()? {
-        return Err(s3_error!(BucketAlreadyOwnedByYou, "the bucket already exists"));
+        return Err(s3_error!(
+            BucketAlreadyOwnedByYou,
+            "the bucket already exists"
+        ));
     }
-    Ok(S3Response::new(dto::CreateBucketOutput { location: Some(format!("/{}", input.bucket)) }))
+    Ok(S3Response::new(dto::CreateBucketOutput {
+        location: Some(format!("/{}", input.bucket)),
+    }))
 }
 
 async fn set_up(call: &Call, name: &BucketName, is_public: bool, is_locking: bool) -> S3Result {
     if is_locking {
         for step in [Versioning::Enabled, Versioning::Locking(None)] {
-            call.client().configure(name.clone(), Setting::Versioning(step)).await.s3()?;
+            call.client()
+                .configure(name.clone(), Setting::Versioning(step))
+                .await
+                .s3()?;
         }
     }
     if is_public {
@@ -63,7 +89,10 @@ pub(super) async fn delete_bucket(
     call: &Call,
     request: S3Request<dto::DeleteBucketInput>,
 ) -> S3Result<S3Response<dto::DeleteBucketOutput>> {
-    call.client().remove_bucket(bucket_name(&request.input.bucket)?, true).await.s3()?;
+    call.client()
+        .remove_bucket(bucket_name(&request.input.bucket)?, true)
+        .await
+        .s3()?;
     Ok(S3Response::new(dto::DeleteBucketOutput {}))
 }
 
@@ -71,7 +100,10 @@ pub(super) async fn head_bucket(
     call: &Call,
     request: S3Request<dto::HeadBucketInput>,
 ) -> S3Result<S3Response<dto::HeadBucketOutput>> {
-    call.client().is_public(bucket_name(&request.input.bucket)?).await.s3()?;
+    call.client()
+        .is_public(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?;
     Ok(S3Response::new(dto::HeadBucketOutput::default()))
 }
 
@@ -79,18 +111,31 @@ pub(super) async fn get_bucket_location(
     call: &Call,
     request: S3Request<dto::GetBucketLocationInput>,
 ) -> S3Result<S3Response<dto::GetBucketLocationOutput>> {
-    call.client().is_public(bucket_name(&request.input.bucket)?).await.s3()?;
+    call.client()
+        .is_public(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?;
     let region = Some(call.gateway.region.clone()).filter(|region| region != DEFAULT_REGION);
-    Ok(S3Response::new(dto::GetBucketLocationOutput { location_constraint: region.map(Into::into) }))
+    Ok(S3Response::new(dto::GetBucketLocationOutput {
+        location_constraint: region.map(Into::into),
+    }))
 }
 
 /// Returns the buckets on which the caller has a scope, sorted by name.
 async fn visible(call: &Call) -> S3Result<Vec<Bucket>> {
-    let session =
-        call.session.get().ok_or_else(|| s3_error!(AccessDenied, "listing buckets needs an access key"))?;
-    let named: Option<std::collections::BTreeSet<BucketName>> =
-        session.grant.scopes.iter().map(|scope| scope.bucket.clone()).collect();
-    let Some(named) = named else { return call.client().buckets().await.s3() };
+    let session = call
+        .session
+        .get()
+        .ok_or_else(|| s3_error!(AccessDenied, "listing buckets needs an access key"))?;
+    let named: Option<std::collections::BTreeSet<BucketName>> = session
+        .grant
+        .scopes
+        .iter()
+        .map(|scope| scope.bucket.clone())
+        .collect();
+    let Some(named) = named else {
+        return call.client().buckets().await.s3();
+    };
     let mut buckets = Vec::new();
     for name in named {
         match call.client().bucket(name).await {
@@ -105,11 +150,18 @@ pub(super) async fn list_buckets(
     call: &Call,
     request: S3Request<dto::ListBucketsInput>,
 ) -> S3Result<S3Response<dto::ListBucketsOutput>> {
-    let dto::ListBucketsInput { continuation_token: after, max_buckets, prefix, .. } = request.input;
+    let dto::ListBucketsInput {
+        continuation_token: after,
+        max_buckets,
+        prefix,
+        ..
+    } = request.input;
     let limit = max_buckets.unwrap_or(10_000).clamp(1, 10_000) as usize;
     let mut buckets = visible(call).await?;
     buckets.retain(|b| {
-        b.name.as_str().starts_with(prefix.as_deref().unwrap_or_default())
+        b.name
+            .as_str()
+            .starts_with(prefix.as_deref().unwrap_or_default())
             && Some(b.name.as_str()) > after.as_deref()
     });
     let continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].name.to_string());

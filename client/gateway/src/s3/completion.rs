@@ -35,15 +35,19 @@ async fn chosen_parts(
 ) -> S3Result<(Attributes, Vec<Part>)> {
     let mut all = BTreeMap::new();
     let stored = loop {
-        let (stored, page, more) =
-            upload.parts(call, all.keys().next_back().copied().unwrap_or(0), 1000).await?;
+        let (stored, page, more) = upload
+            .parts(call, all.keys().next_back().copied().unwrap_or(0), 1000)
+            .await?;
         all.extend(page.into_iter().map(|part| (part.number, part)));
         if !more {
             break stored;
         }
     };
     if !listed.is_sorted_by(|a, b| a.part_number < b.part_number) {
-        return Err(s3_error!(InvalidPartOrder, "the parts must be listed in ascending order"));
+        return Err(s3_error!(
+            InvalidPartOrder,
+            "the parts must be listed in ascending order"
+        ));
     }
     let choose = |listed: &dto::CompletedPart| {
         let number = listed.part_number.unwrap_or(0);
@@ -56,18 +60,33 @@ async fn chosen_parts(
         ];
         let fits = |part: &Part| {
             let sum = attributes::checksum(&part.attributes).map(|(_, sum)| sum);
-            listed.e_tag.as_ref().is_some_and(|etag| etag.value() == part.attributes.etag)
-                && sums.into_iter().all(|given| given.is_none() || *given == sum)
+            listed
+                .e_tag
+                .as_ref()
+                .is_some_and(|etag| etag.value() == part.attributes.etag)
+                && sums
+                    .into_iter()
+                    .all(|given| given.is_none() || *given == sum)
         };
         all.remove(&(number as u32)).filter(fits).ok_or_else(|| {
-            s3_error!(InvalidPart, "part {number} is missing, or has another ETag or checksum")
+            s3_error!(
+                InvalidPart,
+                "part {number} is missing, or has another ETag or checksum"
+            )
         })
     };
     let parts: Vec<Part> = listed.iter().map(choose).collect::<S3Result<_>>()?;
-    match parts.iter().rev().skip(1).find(|part| part.size < MIN_PART_BYTES) {
-        Some(part) => {
-            Err(s3_error!(EntityTooSmall, "part {} is smaller than 5 MiB, and is not the last", part.number))
-        }
+    match parts
+        .iter()
+        .rev()
+        .skip(1)
+        .find(|part| part.size < MIN_PART_BYTES)
+    {
+        Some(part) => Err(s3_error!(
+            EntityTooSmall,
+            "part {} is smaller than 5 MiB, and is not the last",
+            part.number
+        )),
         None => Ok((stored, parts)),
     }
 }
@@ -81,13 +100,21 @@ async fn assemble(
     headers: &http::HeaderMap,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
     let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
-    let (algorithm, full) =
-        (algorithm_of(&stored)?, attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT"));
+    let (algorithm, full) = (
+        algorithm_of(&stored)?,
+        attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT"),
+    );
     let part_sum = |part: &Part| {
-        Some((BASE64.decode(attributes::checksum(&part.attributes)?.1.as_bytes()).ok()?, part.size))
+        Some((
+            BASE64
+                .decode(attributes::checksum(&part.attributes)?.1.as_bytes())
+                .ok()?,
+            part.size,
+        ))
     };
     let sums = algorithm.and_then(|_| parts.iter().map(part_sum).collect::<Option<Vec<_>>>());
-    let sum = algorithm.and_then(|name| Some((name, digests::combine(name, full, sums.as_ref()?)?)));
+    let sum =
+        algorithm.and_then(|name| Some((name, digests::combine(name, full, sums.as_ref()?)?)));
     for name in digests::ALGORITHMS {
         // A composite checksum may be given without the number of parts.
         let agrees = |given: &str| {
@@ -96,7 +123,10 @@ async fn assemble(
             })
         };
         if header(headers, &format!("{PREFIX}{name}")).is_some_and(|given| !agrees(given)) {
-            return Err(s3_error!(BadDigest, "the object does not match {PREFIX}{name}"));
+            return Err(s3_error!(
+                BadDigest,
+                "the object does not match {PREFIX}{name}"
+            ));
         }
     }
     let size: u64 = parts.iter().map(|part| part.size).sum();
@@ -115,33 +145,61 @@ async fn assemble(
     let mut properties = properties::from_request(&initial)?;
     properties.parts = crate::parts::encode(&parts, &sums.unwrap_or_default());
     // The retention may have ended during the upload.
-    properties.lock.retention.take_if(|retention| !retention.binds(wmall_runtime::clock::now_ms(), false));
+    properties
+        .lock
+        .retention
+        .take_if(|retention| !retention.binds(wmall_runtime::clock::now_ms(), false));
     stored.etag = etag.into();
     attributes::add_checksum(&mut stored, sum);
     if size > MAX_OBJECT_BYTES {
-        return Err(s3_error!(EntityTooLarge, "an object can have at most 5 TiB"));
+        return Err(s3_error!(
+            EntityTooLarge,
+            "an object can have at most 5 TiB"
+        ));
     }
     // The chunk ids of the parts, and those of the object.
     call.reserve(size >> 16).await?;
-    let options = write::options(&upload.to, write::condition(call, &upload.to, headers).await?);
+    let options = write::options(
+        &upload.to,
+        write::condition(call, &upload.to, headers).await?,
+    );
     let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
     // A part is in the bucket's pool, even if its file was first stored in another.
     let pool = call.client().bucket(upload.to.0.clone()).await.s3()?.pool;
     call.is_long.notify_one();
     let fetch = async |part: Part| {
-        let multipart = Multipart { name: upload.to.1.clone(), id: upload.id };
-        let file = call.client().part_manifest(upload.to.0.clone(), multipart, &part).await.s3()?.into();
+        let multipart = Multipart {
+            name: upload.to.1.clone(),
+            id: upload.id,
+        };
+        let file = call
+            .client()
+            .part_manifest(upload.to.0.clone(), multipart, &part)
+            .await
+            .s3()?
+            .into();
         S3Result::<_>::Ok(SourceFile {
             file,
             pool,
-            keys: keys.clone().map(|keys| keys.for_object(Some(&part.attributes))),
+            keys: keys
+                .clone()
+                .map(|keys| keys.for_object(Some(&part.attributes))),
         })
     };
     let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
-    let files: Vec<_> = stream::iter(fetches).buffered(CONCURRENT_MANIFESTS).try_collect().await?;
-    let (file, version) =
-        write::concatenate(call, options, &files, Purpose::Completion(upload.id), &stored, properties)
-            .await?;
+    let files: Vec<_> = stream::iter(fetches)
+        .buffered(CONCURRENT_MANIFESTS)
+        .try_collect()
+        .await?;
+    let (file, version) = write::concatenate(
+        call,
+        options,
+        &files,
+        Purpose::Completion(upload.id),
+        &stored,
+        properties,
+    )
+    .await?;
     Ok((file, version, stored))
 }
 
@@ -152,24 +210,41 @@ pub(super) async fn complete_multipart_upload(
     let S3Request { input, headers, .. } = request;
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
     write::admit(call, &upload.to, header(&headers, "x-amz-acl")).await?;
-    let listed = input.multipart_upload.and_then(|upload| upload.parts).filter(|parts| !parts.is_empty());
+    let listed = input
+        .multipart_upload
+        .and_then(|upload| upload.parts)
+        .filter(|parts| !parts.is_empty());
     let listed = listed.ok_or_else(|| s3_error!(MalformedXML, "the request lists no parts"))?;
-    let md5s: Vec<[u8; 16]> =
-        listed.iter().filter_map(|part| parse_hex(part.e_tag.as_ref()?.value())).collect();
-    let etag = format!("{}-{}", to_hex(&Md5::checksum(md5s.as_flattened())), listed.len());
+    let md5s: Vec<[u8; 16]> = listed
+        .iter()
+        .filter_map(|part| parse_hex(part.e_tag.as_ref()?.value()))
+        .collect();
+    let etag = format!(
+        "{}-{}",
+        to_hex(&Md5::checksum(md5s.as_flattened())),
+        listed.len()
+    );
     let (file, version, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
         // A client that lost the response repeats the request.
         Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
-            let Ok((object, info)) =
-                call.version(&VersionRef::latest(&upload.to.0, &upload.to.1), false).await
+            let Ok((object, info)) = call
+                .version(&VersionRef::latest(&upload.to.0, &upload.to.1), false)
+                .await
             else {
                 return Err(error);
             };
-            let version = VersionOutcome { id: info.id, is_marker: false, expiry: info.expiry };
+            let version = VersionOutcome {
+                id: info.id,
+                is_marker: false,
+                expiry: info.expiry,
+            };
             (
                 object.record.file,
                 version,
-                object.attributes.filter(|stored| stored.etag == etag).ok_or(error)?,
+                object
+                    .attributes
+                    .filter(|stored| stored.etag == etag)
+                    .ok_or(error)?,
             )
         }
         result => result?,

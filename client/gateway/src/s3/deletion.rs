@@ -20,24 +20,38 @@ const MAX_DELETIONS: usize = 1000;
 const CONCURRENT_DELETIONS: usize = 128;
 
 /// Translates the conditions of a deletion into one that the store checks atomically.
-async fn condition(call: &Call, version: &VersionRef, asked: &dto::ObjectIdentifier) -> S3Result<Condition> {
+async fn condition(
+    call: &Call,
+    version: &VersionRef,
+    asked: &dto::ObjectIdentifier,
+) -> S3Result<Condition> {
     let etags = asked.e_tag.as_ref().map(ETag::value);
     let seconds = asked.last_modified_time.clone().map(|at| millis(at) / 1000);
     if (etags, seconds, asked.size) == (None, None, None) {
         return Ok(Condition::None);
     }
-    let failed = || s3_error!(PreconditionFailed, "the object has another ETag, size or time");
+    let failed = || {
+        s3_error!(
+            PreconditionFailed,
+            "the object has another ETag, size or time"
+        )
+    };
     let FoundVersion::Object(object, _) = call.client().version(version, false).await.s3()? else {
         return ((etags, seconds, asked.size) == (Some("*"), None, None))
             .then_some(Condition::Absent)
             .ok_or_else(failed);
     };
     let record = &object.record;
-    let current = Validators { etag: &etag_of(object.attributes.as_ref(), record.file), modified_ms: 0 };
+    let current = Validators {
+        etag: &etag_of(object.attributes.as_ref(), record.file),
+        modified_ms: 0,
+    };
     let holds = etags.is_none_or(|list| current.matches(list, false))
         && seconds.is_none_or(|seconds| seconds == record.modified_ms / 1000)
         && asked.size.is_none_or(|size| size == record.size as i64);
-    holds.then_some(Condition::Match(record.file)).ok_or_else(failed)
+    holds
+        .then_some(Condition::Match(record.file))
+        .ok_or_else(failed)
 }
 
 /// Deletes an object or a version. A missing one is no error.
@@ -51,20 +65,31 @@ async fn delete(
     let version = version_ref(bucket, &asked.key, asked.version_id.as_deref())?;
     let deleting = async {
         let own = condition(call, &version, asked).await?;
-        let condition = if required == Condition::None { own } else { required };
+        let condition = if required == Condition::None {
+            own
+        } else {
+            required
+        };
         let attempt = |bypass| {
-            call.client().change_version(version.clone(), VersionChange::Delete { condition, bypass })
+            call.client()
+                .change_version(version.clone(), VersionChange::Delete { condition, bypass })
         };
         match attempt(false).await {
             // Some clients always send the header, and only a real bypass belongs in the audit log.
-            Err(error) if error.code() == ErrorCode::Locked && bypasses(call, &version.bucket, bypass) => {
+            Err(error)
+                if error.code() == ErrorCode::Locked && bypasses(call, &version.bucket, bypass) =>
+            {
                 attempt(true).await.s3()
             }
             result => result.s3(),
         }
     };
     deleting.await.or_else(|error| {
-        if *error.code() == S3ErrorCode::NoSuchKey { Ok(VersionOutcome::default()) } else { Err(error) }
+        if *error.code() == S3ErrorCode::NoSuchKey {
+            Ok(VersionOutcome::default())
+        } else {
+            Err(error)
+        }
     })
 }
 
@@ -84,7 +109,14 @@ pub(super) async fn delete_object(
         size: input.if_match_size,
         version_id: input.version_id,
     };
-    let outcome = delete(call, &input.bucket, &asked, required, input.bypass_governance_retention).await?;
+    let outcome = delete(
+        call,
+        &input.bucket,
+        &asked,
+        required,
+        input.bypass_governance_retention,
+    )
+    .await?;
     reply(dto::DeleteObjectOutput {
         delete_marker: outcome.is_marker.then_some(true),
         version_id: outcome.id.map(|id| id.to_string()),
@@ -96,20 +128,38 @@ pub(super) async fn delete_objects(
     call: &Call,
     request: S3Request<dto::DeleteObjectsInput>,
 ) -> Reply<dto::DeleteObjectsOutput> {
-    let dto::DeleteObjectsInput { bucket, delete: list, bypass_governance_retention: bypass, .. } =
-        request.input;
+    let dto::DeleteObjectsInput {
+        bucket,
+        delete: list,
+        bypass_governance_retention: bypass,
+        ..
+    } = request.input;
     if list.objects.len() > MAX_DELETIONS {
-        return Err(s3_error!(MalformedXML, "one request can delete at most {MAX_DELETIONS} objects"));
+        return Err(s3_error!(
+            MalformedXML,
+            "one request can delete at most {MAX_DELETIONS} objects"
+        ));
     }
     check_bucket(call, &bucket).await?;
     call.is_long.notify_one();
     let deletions = Vec::from_iter(
-        list.objects.iter().map(|asked| delete(call, &bucket, asked, Condition::None, bypass)),
+        list.objects
+            .iter()
+            .map(|asked| delete(call, &bucket, asked, Condition::None, bypass)),
     );
-    let results: Vec<_> = stream::iter(deletions).buffered(CONCURRENT_DELETIONS).collect().await;
+    let results: Vec<_> = stream::iter(deletions)
+        .buffered(CONCURRENT_DELETIONS)
+        .collect()
+        .await;
     let mut deleted = Vec::new();
     let mut errors = Vec::new();
-    for (dto::ObjectIdentifier { key, version_id, .. }, result) in list.objects.into_iter().zip(results) {
+    for (
+        dto::ObjectIdentifier {
+            key, version_id, ..
+        },
+        result,
+    ) in list.objects.into_iter().zip(results)
+    {
         match result {
             Ok(_) if list.quiet == Some(true) => {}
             Ok(VersionOutcome { id, is_marker, .. }) => deleted.push(dto::DeletedObject {
@@ -126,5 +176,9 @@ pub(super) async fn delete_objects(
             }),
         }
     }
-    reply(dto::DeleteObjectsOutput { deleted: Some(deleted), errors: Some(errors), request_charged: None })
+    reply(dto::DeleteObjectsOutput {
+        deleted: Some(deleted),
+        errors: Some(errors),
+        request_charged: None,
+    })
 }

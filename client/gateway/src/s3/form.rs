@@ -34,9 +34,18 @@ const EXEMPT: &str = "awsaccesskeyid policy signature x-amz-checksum-* x-amz-sig
 const SIGNING: &str = "x-amz-algorithm x-amz-credential x-amz-signature";
 
 pub(crate) fn is_form(head: &Parts) -> bool {
-    let is_multipart =
-        |value: &http::HeaderValue| value.as_bytes().to_ascii_lowercase().starts_with(b"multipart/form-data");
-    head.method == Method::POST && head.headers.get_all("content-type").iter().any(is_multipart)
+    let is_multipart = |value: &http::HeaderValue| {
+        value
+            .as_bytes()
+            .to_ascii_lowercase()
+            .starts_with(b"multipart/form-data")
+    };
+    head.method == Method::POST
+        && head
+            .headers
+            .get_all("content-type")
+            .iter()
+            .any(is_multipart)
 }
 
 fn malformed(error: multer::Error) -> S3Error {
@@ -56,15 +65,21 @@ impl Fields {
     }
 
     fn require(&self, name: &str) -> S3Result<&str> {
-        self.get(name)
-            .ok_or_else(|| s3_error!(InvalidArgument, "the form needs the field {name} before its file"))
+        self.get(name).ok_or_else(|| {
+            s3_error!(
+                InvalidArgument,
+                "the form needs the field {name} before its file"
+            )
+        })
     }
 
     async fn sign_in(&self, call: &Call) -> S3Result {
-        let policy = self
-            .get("policy")
-            .ok_or_else(|| s3_error!(AccessDenied, "a form needs a signed policy before its file"))?;
-        let scoped = self.get("x-amz-credential").and_then(|credential| credential.split_once('/'));
+        let policy = self.get("policy").ok_or_else(|| {
+            s3_error!(AccessDenied, "a form needs a signed policy before its file")
+        })?;
+        let scoped = self
+            .get("x-amz-credential")
+            .and_then(|credential| credential.split_once('/'));
         let session = call
             .gateway
             .sessions
@@ -72,9 +87,11 @@ impl Fields {
             .await?;
         let region = &call.gateway.region;
         let is_valid = match scoped {
-            None => {
-                crate::signature_v2::is_valid(&session.secret, policy.as_bytes(), self.require("signature")?)
-            }
+            None => crate::signature_v2::is_valid(
+                &session.secret,
+                policy.as_bytes(),
+                self.require("signature")?,
+            ),
             Some((_, scope)) if scope.split('/').skip(1).eq([region, "s3", "aws4_request"]) => {
                 let expected = crate::presign::signature(&session.secret, scope, policy);
                 aws_lc_rs::constant_time::verify_slices_are_equal(
@@ -91,7 +108,10 @@ impl Fields {
             }
         };
         if !is_valid {
-            return Err(s3_error!(SignatureDoesNotMatch, "the signature of the policy is wrong"));
+            return Err(s3_error!(
+                SignatureDoesNotMatch,
+                "the signature of the policy is wrong"
+            ));
         }
         let _ = call.session.set(session);
         call.sign_in(None).await
@@ -105,7 +125,8 @@ impl Fields {
             return Err(s3_error!(AccessDenied, "the policy has expired"));
         }
         let mut sizes = 0..=MAX_PUT_BYTES;
-        let mut unchecked = Vec::from_iter(self.0.keys().filter(|name| !accepted::has(EXEMPT, name)));
+        let mut unchecked =
+            Vec::from_iter(self.0.keys().filter(|name| !accepted::has(EXEMPT, name)));
         for condition in &policy.conditions {
             let (field, holds) = match condition {
                 PostPolicyCondition::Eq { field, value } => {
@@ -114,35 +135,55 @@ impl Fields {
                 // A browser uses the last of several content types.
                 PostPolicyCondition::StartsWith { field, prefix } if field == "content-type" => (
                     field,
-                    self.get(field).unwrap_or_default().split(',').all(|one| one.trim().starts_with(prefix)),
+                    self.get(field)
+                        .unwrap_or_default()
+                        .split(',')
+                        .all(|one| one.trim().starts_with(prefix)),
                 ),
-                PostPolicyCondition::StartsWith { field, prefix } => {
-                    (field, self.get(field).unwrap_or_default().starts_with(prefix))
-                }
+                PostPolicyCondition::StartsWith { field, prefix } => (
+                    field,
+                    self.get(field).unwrap_or_default().starts_with(prefix),
+                ),
                 PostPolicyCondition::ContentLengthRange { min, max } => {
                     sizes = *min.max(sizes.start())..=*max.min(sizes.end());
                     continue;
                 }
             };
             if !holds {
-                return Err(s3_error!(AccessDenied, "the field {field:?} does not meet the policy"));
+                return Err(s3_error!(
+                    AccessDenied,
+                    "the field {field:?} does not meet the policy"
+                ));
             }
             unchecked.retain(|name| *name != field);
         }
         unchecked.first().map_or(Ok(sizes), |name| {
-            Err(s3_error!(AccessDenied, "the policy has no condition on the field {name:?}"))
+            Err(s3_error!(
+                AccessDenied,
+                "the policy has no condition on the field {name:?}"
+            ))
         })
     }
 
     /// Returns the headers of the equivalent `PutObject`.
     fn headers(&self) -> S3Result<HeaderMap> {
         let mut headers = HeaderMap::new();
-        for (name, value) in self.0.iter().filter(|(name, _)| !accepted::has(SIGNING, name)) {
+        for (name, value) in self
+            .0
+            .iter()
+            .filter(|(name, _)| !accepted::has(SIGNING, name))
+        {
             let name = if name == "acl" { "x-amz-acl" } else { name };
-            if name.starts_with("x-amz-") || name == "content-md5" || CONTENT_HEADERS.contains(&name) {
+            if name.starts_with("x-amz-")
+                || name == "content-md5"
+                || CONTENT_HEADERS.contains(&name)
+            {
                 set(&mut headers, name, value);
                 if !headers.contains_key(name) {
-                    return Err(s3_error!(InvalidArgument, "the field {name:?} is not valid as a header"));
+                    return Err(s3_error!(
+                        InvalidArgument,
+                        "the field {name:?} is not valid as a header"
+                    ));
                 }
             }
         }
@@ -150,20 +191,38 @@ impl Fields {
         accepted::check("PutObject", &http::Uri::default(), &headers).map(|()| headers)
     }
 
-    fn respond(&self, location: &str, etag: &str, mut headers: HeaderMap) -> S3Result<Response<Body>> {
-        let results = [("Bucket", self.require("bucket")?), ("Key", self.require("key")?), ("ETag", etag)];
+    fn respond(
+        &self,
+        location: &str,
+        etag: &str,
+        mut headers: HeaderMap,
+    ) -> S3Result<Response<Body>> {
+        let results = [
+            ("Bucket", self.require("bucket")?),
+            ("Key", self.require("key")?),
+            ("ETag", etag),
+        ];
         let redirect = self
             .get("success_action_redirect")
             .or(self.get("redirect"))
             .filter(|url| url.starts_with("http"))
             .map(|url| {
                 let (url, fragment) = url.split_at(url.find('#').unwrap_or(url.len()));
-                let query = results
-                    .map(|(name, value)| format!("{}={}", name.to_lowercase(), encode_component(value)));
-                format!("{url}{}{}{fragment}", if url.contains('?') { '&' } else { '?' }, query.join("&"))
+                let query = results.map(|(name, value)| {
+                    format!("{}={}", name.to_lowercase(), encode_component(value))
+                });
+                format!(
+                    "{url}{}{}{fragment}",
+                    if url.contains('?') { '&' } else { '?' },
+                    query.join("&")
+                )
             });
         set(&mut headers, "etag", etag);
-        set(&mut headers, "location", redirect.as_deref().unwrap_or(location));
+        set(
+            &mut headers,
+            "location",
+            redirect.as_deref().unwrap_or(location),
+        );
         let mut response = Response::new(Body::empty());
         *response.status_mut() = match self.get("success_action_status") {
             _ if redirect.is_some() => StatusCode::SEE_OTHER,
@@ -187,7 +246,9 @@ impl Fields {
 }
 
 /// Reads a form up to the start of its file.
-async fn read_fields<'r>(form: &mut multer::Multipart<'r>) -> S3Result<(Fields, multer::Field<'r>)> {
+async fn read_fields<'r>(
+    form: &mut multer::Multipart<'r>,
+) -> S3Result<(Fields, multer::Field<'r>)> {
     let mut fields = Fields::default();
     loop {
         let field = form
@@ -200,9 +261,13 @@ async fn read_fields<'r>(form: &mut multer::Multipart<'r>) -> S3Result<(Fields, 
             return Ok((fields, field));
         }
         let value = String::from_utf8(field.bytes().await.map_err(malformed)?.into());
-        let value = value.map_err(|_| s3_error!(InvalidArgument, "the field {name:?} is not UTF-8"))?;
+        let value =
+            value.map_err(|_| s3_error!(InvalidArgument, "the field {name:?} is not UTF-8"))?;
         if fields.0.insert(name, value).is_some() || fields.0.len() > MAX_FIELDS {
-            return Err(s3_error!(InvalidArgument, "a form can have {MAX_FIELDS} fields, each of them once"));
+            return Err(s3_error!(
+                InvalidArgument,
+                "a form can have {MAX_FIELDS} fields, each of them once"
+            ));
         }
     }
 }
@@ -210,7 +275,10 @@ async fn read_fields<'r>(form: &mut multer::Multipart<'r>) -> S3Result<(Fields, 
 pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Response<Body>> {
     let (bucket, key) = call.gateway.hosts.place(&head.headers, head.uri.path());
     if key.is_some_and(|key| !key.is_empty()) {
-        return Err(s3_error!(MethodNotAllowed, "a form is posted to its bucket"));
+        return Err(s3_error!(
+            MethodNotAllowed,
+            "a form is posted to its bucket"
+        ));
     }
     // The parser buffers whatever it cannot parse yet.
     let allowed = AtomicU64::new(MAX_FIELD_BYTES + READ_AHEAD_BYTES);
@@ -221,23 +289,40 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         }
         frame.inspect(|bytes| arrived += bytes.len() as u64)
     });
-    let boundary = multer::parse_boundary(header(&head.headers, "content-type").unwrap_or_default())
-        .map_err(malformed)?;
+    let boundary =
+        multer::parse_boundary(header(&head.headers, "content-type").unwrap_or_default())
+            .map_err(malformed)?;
     let mut form = multer::Multipart::new(bounded, boundary);
     // The caller is anonymous until the fields have arrived.
     let (mut fields, mut file) = {
-        let (caller, _running) = call.gateway.callers.admit(None, call.origin.address).await?;
-        let _lease = caller.memory.take(MAX_FIELD_BYTES + READ_AHEAD_BYTES, crate::memory::WAIT).await?;
+        let (caller, _running) = call
+            .gateway
+            .callers
+            .admit(None, call.origin.address)
+            .await?;
+        let _lease = caller
+            .memory
+            .take(MAX_FIELD_BYTES + READ_AHEAD_BYTES, crate::memory::WAIT)
+            .await?;
         let reading = tokio::time::timeout(FIELDS_TIMEOUT, read_fields(&mut form));
-        reading.await.map_err(|_| s3_error!(RequestTimeout, "the fields of the form arrive too slowly"))??
+        reading
+            .await
+            .map_err(|_| s3_error!(RequestTimeout, "the fields of the form arrive too slowly"))??
     };
     allowed.store(u64::MAX, Relaxed);
-    let file_name = file.file_name().and_then(|path| path.rsplit(['/', '\\']).next()).unwrap_or_default();
+    let file_name = file
+        .file_name()
+        .and_then(|path| path.rsplit(['/', '\\']).next())
+        .unwrap_or_default();
     let key = fields.require("key")?.replacen("${filename}", file_name, 4);
     let to = place(&bucket, &key)?;
-    fields.0.extend([("key".into(), key.clone()), ("bucket".into(), bucket.clone())]);
+    fields.0.extend([
+        ("key".into(), key.clone()),
+        ("bucket".into(), bucket.clone()),
+    ]);
     fields.sign_in(call).await?;
-    call.check_understood("PostObject", &head.uri, &head.headers).await?;
+    call.check_understood("PostObject", &head.uri, &head.headers)
+        .await?;
     let sizes = fields.check_policy()?;
     let headers = fields.headers()?;
     let mut stored = attributes::from_request(&headers)?;
@@ -247,20 +332,36 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
     }
     let options = write::options(&to, Default::default());
     let length = header(&head.headers, "content-length").and_then(|length| length.parse().ok());
-    let mut intake =
-        Intake::new(call, options, Digests::new(&headers, None)?, length.unwrap_or(MAX_PUT_BYTES)).await?;
+    let mut intake = Intake::new(
+        call,
+        options,
+        Digests::new(&headers, None)?,
+        length.unwrap_or(MAX_PUT_BYTES),
+    )
+    .await?;
     while let Some(bytes) = file.chunk().await.map_err(malformed)? {
         if intake.received + bytes.len() as u64 > *sizes.end() {
-            return Err(s3_error!(EntityTooLarge, "the file can have at most {} bytes", sizes.end()));
+            return Err(s3_error!(
+                EntityTooLarge,
+                "the file can have at most {} bytes",
+                sizes.end()
+            ));
         }
         intake.write(&bytes).await?;
     }
     if intake.received < *sizes.start() {
-        return Err(s3_error!(EntityTooSmall, "the file must have at least {} bytes", sizes.start()));
+        return Err(s3_error!(
+            EntityTooSmall,
+            "the file must have at least {} bytes",
+            sizes.start()
+        ));
     }
     intake.verify(&HeaderMap::new(), &mut stored)?;
-    let (summary, version) =
-        intake.writer.finish_version(Purpose::Object, stored.clone(), properties).await.s3()?;
+    let (summary, version) = intake
+        .writer
+        .finish_version(Purpose::Object, stored.clone(), properties)
+        .await
+        .s3()?;
     fields.respond(
         &call.location(&head.headers, &bucket, &key),
         &format!("\"{}\"", stored.etag),

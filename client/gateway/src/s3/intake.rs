@@ -46,15 +46,28 @@ impl<'a> Intake<'a> {
     ) -> S3Result<Self> {
         let caller = call.caller()?;
         let writer = call.client().writer(options).await.s3()?;
-        let enough = ASSURED_BYTES.min(writer.memory_after(length.min(ASSURED_BYTES) as usize) as u64);
+        let enough =
+            ASSURED_BYTES.min(writer.memory_after(length.min(ASSURED_BYTES) as usize) as u64);
         let lease = caller.memory.take(0, RESUME_WAIT).await?;
-        Ok(Self { writer, received: 0, caller, digests: Some(digests), lease, enough, is_assured: false })
+        Ok(Self {
+            writer,
+            received: 0,
+            caller,
+            digests: Some(digests),
+            lease,
+            enough,
+            is_assured: false,
+        })
     }
 
     pub(super) async fn write(&mut self, bytes: &[u8]) -> S3Result {
         self.caller.pace(bytes.len()).await?;
         let needed = self.writer.memory_after(bytes.len()) as u64;
-        if !self.lease.resize(if self.is_assured { needed.max(self.enough) } else { needed }) {
+        if !self.lease.resize(if self.is_assured {
+            needed.max(self.enough)
+        } else {
+            needed
+        }) {
             self.writer.flush().await.s3()?;
             if !self.is_assured {
                 self.lease = self.caller.memory.take(self.enough, RESUME_WAIT).await?;
@@ -62,13 +75,19 @@ impl<'a> Intake<'a> {
             }
         }
         self.received += bytes.len() as u64;
-        self.digests.iter_mut().for_each(|digests| digests.update(bytes));
+        self.digests
+            .iter_mut()
+            .for_each(|digests| digests.update(bytes));
         self.writer.write(bytes).await.s3()
     }
 
     /// Verifies the body, and adds its ETag and checksum to `stored`.
     pub(super) fn verify(&mut self, trailers: &HeaderMap, stored: &mut Attributes) -> S3Result {
-        let (md5, sum) = self.digests.take().ok_or_else(|| s3_error!(InternalError))?.finish(trailers)?;
+        let (md5, sum) = self
+            .digests
+            .take()
+            .ok_or_else(|| s3_error!(InternalError))?
+            .finish(trailers)?;
         stored.etag = to_hex(&md5);
         crate::attributes::add_checksum(stored, sum);
         Ok(())
@@ -83,11 +102,19 @@ pub(super) async fn receive<'a>(
     algorithm: Option<&'static str>,
     stored: &mut Attributes,
 ) -> S3Result<Intake<'a>> {
-    let name = if is_chunked(headers) { "x-amz-decoded-content-length" } else { "content-length" };
+    let name = if is_chunked(headers) {
+        "x-amz-decoded-content-length"
+    } else {
+        "content-length"
+    };
     let length = header(headers, name).and_then(|length| length.parse::<u64>().ok());
-    let length = length.ok_or_else(|| s3_error!(MissingContentLength, "the header {name} is required"))?;
+    let length =
+        length.ok_or_else(|| s3_error!(MissingContentLength, "the header {name} is required"))?;
     if length > MAX_PUT_BYTES {
-        return Err(s3_error!(EntityTooLarge, "one request can carry at most 5 GiB; use a multipart upload"));
+        return Err(s3_error!(
+            EntityTooLarge,
+            "one request can carry at most 5 GiB; use a multipart upload"
+        ));
     }
     let mut intake = Intake::new(call, options, Digests::new(headers, algorithm)?, length).await?;
     let mut body = body.unwrap_or_else(|| s3s::Body::empty().into());
@@ -105,8 +132,16 @@ pub(super) async fn receive<'a>(
         intake.write(&bytes).await?;
     }
     if intake.received != length {
-        return Err(s3_error!(IncompleteBody, "the body does not have the {length} bytes of {name}"));
+        return Err(s3_error!(
+            IncompleteBody,
+            "the body does not have the {length} bytes of {name}"
+        ));
     }
-    intake.verify(&trailers.and_then(|trailers| trailers.take()).unwrap_or_default(), stored)?;
+    intake.verify(
+        &trailers
+            .and_then(|trailers| trailers.take())
+            .unwrap_or_default(),
+        stored,
+    )?;
     Ok(intake)
 }

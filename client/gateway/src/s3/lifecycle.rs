@@ -1,7 +1,9 @@
 //! Translates between S3's lifecycle configuration and the store's rules. Each action of an S3 rule is one rule of the store.
 
 use s3s::{S3ErrorCode, S3Request, S3Result, dto, s3_error};
-use wmall_proto::lifecycle::{Action, Destination, LifecycleRule, RuleFilter, RuleVersions, Selection};
+use wmall_proto::lifecycle::{
+    Action, Destination, LifecycleRule, RuleFilter, RuleVersions, Selection,
+};
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::{KEPT_MS, MAX_TAGS};
 
@@ -16,7 +18,12 @@ const DEFAULT_MINIMUM: &str = "all_storage_classes_128K";
 const BELOW_MINIMUM: u64 = (128 << 10) - 1;
 
 fn moves_any_size(rule: &LifecycleRule) -> bool {
-    rule.destination().is_some() && rule.filter.larger_than.or(rule.filter.smaller_than).is_none()
+    rule.destination().is_some()
+        && rule
+            .filter
+            .larger_than
+            .or(rule.filter.smaller_than)
+            .is_none()
 }
 
 fn default_minimum(rules: &[LifecycleRule]) -> Option<dto::TransitionDefaultMinimumObjectSize> {
@@ -24,8 +31,12 @@ fn default_minimum(rules: &[LifecycleRule]) -> Option<dto::TransitionDefaultMini
 }
 
 fn count(number: impl Into<i64>) -> S3Result<u64> {
-    u64::try_from(number.into())
-        .map_err(|_| s3_error!(InvalidArgument, "days, sizes and counts must not be negative"))
+    u64::try_from(number.into()).map_err(|_| {
+        s3_error!(
+            InvalidArgument,
+            "days, sizes and counts must not be negative"
+        )
+    })
 }
 
 /// Returns the prefix and the other conditions of a rule.
@@ -37,7 +48,8 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
         prefix: filter.prefix,
         tags: filter.tag.map(|tag| vec![tag]),
     };
-    if filter.and.is_some() && single != Default::default() || rule.prefix.is_some() && rule.filter.is_some()
+    if filter.and.is_some() && single != Default::default()
+        || rule.prefix.is_some() && rule.filter.is_some()
     {
         return Err(s3_error!(
             MalformedXML,
@@ -45,7 +57,10 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
         ));
     }
     if !matches!(rule.status.as_str(), "Enabled" | "Disabled") {
-        return Err(s3_error!(MalformedXML, "the status must be Enabled or Disabled"));
+        return Err(s3_error!(
+            MalformedXML,
+            "the status must be Enabled or Disabled"
+        ));
     }
     let all = filter.and.unwrap_or(single);
     let filter = RuleFilter {
@@ -56,7 +71,10 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
         has_bare_prefix: rule.prefix.is_some(),
         ..RuleFilter::default()
     };
-    Ok((rule.prefix.clone().or(all.prefix).unwrap_or_default(), filter))
+    Ok((
+        rule.prefix.clone().or(all.prefix).unwrap_or_default(),
+        filter,
+    ))
 }
 
 fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>> {
@@ -64,7 +82,9 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
     let mut rules = Vec::new();
     let mut add = |action, versions, days: Option<i32>, date: Option<dto::Timestamp>| {
         let from_ms = date.map(properties::millis);
-        if days.is_some() == from_ms.is_some() || from_ms.is_some_and(|ms| !ms.is_multiple_of(DAY_MS)) {
+        if days.is_some() == from_ms.is_some()
+            || from_ms.is_some_and(|ms| !ms.is_multiple_of(DAY_MS))
+        {
             return Err(s3_error!(
                 InvalidArgument,
                 "an action needs either a number of days, or a date at midnight UTC"
@@ -78,18 +98,29 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
                 "delete markers and uploads cannot be selected by tags or size"
             ));
         }
-        let objects = Selection { prefix: prefix.clone(), older_than_ms: count(days.unwrap_or(0))? * DAY_MS };
+        let objects = Selection {
+            prefix: prefix.clone(),
+            older_than_ms: count(days.unwrap_or(0))? * DAY_MS,
+        };
         rules.push(LifecycleRule {
             id: id.into(),
             objects,
             action,
-            filter: RuleFilter { versions, from_ms, ..filter.clone() },
+            filter: RuleFilter {
+                versions,
+                from_ms,
+                ..filter.clone()
+            },
         });
         Ok(())
     };
     let move_to = |class: Option<dto::TransitionStorageClass>| {
-        pool_of(class.as_ref().map_or("", |class| class.as_str()))
-            .map(|pool| Action::Move(Destination { pool, bytes_per_second: None }))
+        pool_of(class.as_ref().map_or("", |class| class.as_str())).map(|pool| {
+            Action::Move(Destination {
+                pool,
+                bytes_per_second: None,
+            })
+        })
     };
     let noncurrent = |keep: Option<i32>| {
         count(keep.unwrap_or(0)).map(|keep| RuleVersions::Noncurrent { keep: keep as u32 })
@@ -99,10 +130,20 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
         add(Action::PruneMarkers, RuleVersions::Current, Some(0), None)?;
     }
     if expiration.days.is_some() || expiration.date.is_some() {
-        add(Action::Expire, RuleVersions::Current, expiration.days, expiration.date)?;
+        add(
+            Action::Expire,
+            RuleVersions::Current,
+            expiration.days,
+            expiration.date,
+        )?;
     }
     for step in rule.transitions.unwrap_or_default() {
-        add(move_to(step.storage_class)?, RuleVersions::Current, step.days, step.date)?;
+        add(
+            move_to(step.storage_class)?,
+            RuleVersions::Current,
+            step.days,
+            step.date,
+        )?;
     }
     for step in rule.noncurrent_version_transitions.unwrap_or_default() {
         add(
@@ -113,19 +154,42 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
         )?;
     }
     if let Some(end) = rule.noncurrent_version_expiration {
-        add(Action::Expire, noncurrent(end.newer_noncurrent_versions)?, end.noncurrent_days, None)?;
+        add(
+            Action::Expire,
+            noncurrent(end.newer_noncurrent_versions)?,
+            end.noncurrent_days,
+            None,
+        )?;
     }
     if let Some(abort) = rule.abort_incomplete_multipart_upload {
-        add(Action::AbortUploads, RuleVersions::All, abort.days_after_initiation, None)?;
+        add(
+            Action::AbortUploads,
+            RuleVersions::All,
+            abort.days_after_initiation,
+            None,
+        )?;
     }
-    if rules.is_empty() { Err(s3_error!(InvalidRequest, "the rule {id:?} has no action")) } else { Ok(rules) }
+    if rules.is_empty() {
+        Err(s3_error!(InvalidRequest, "the rule {id:?} has no action"))
+    } else {
+        Ok(rules)
+    }
 }
 
-fn render_filter(LifecycleRule { objects, filter, .. }: &LifecycleRule) -> dto::LifecycleRuleFilter {
+fn render_filter(
+    LifecycleRule {
+        objects, filter, ..
+    }: &LifecycleRule,
+) -> dto::LifecycleRuleFilter {
     let mut tags = properties::tag_list(filter.tags.clone());
     let object_size_greater_than = filter.larger_than.map(|size| size as i64);
     let object_size_less_than = filter.smaller_than.map(|size| size as i64);
-    let others = tags.len() + filter.larger_than.iter().chain(&filter.smaller_than).count();
+    let others = tags.len()
+        + filter
+            .larger_than
+            .iter()
+            .chain(&filter.smaller_than)
+            .count();
     let prefix = Some(objects.prefix.clone()).filter(|prefix| !prefix.is_empty() || others == 0);
     if others + usize::from(prefix.is_some()) == 1 {
         return dto::LifecycleRuleFilter {
@@ -142,12 +206,18 @@ fn render_filter(LifecycleRule { objects, filter, .. }: &LifecycleRule) -> dto::
         prefix,
         tags: Some(tags),
     };
-    dto::LifecycleRuleFilter { and: Some(and), ..Default::default() }
+    dto::LifecycleRuleFilter {
+        and: Some(and),
+        ..Default::default()
+    }
 }
 
 /// Joins the rules that have one id. An age is rounded up to days.
 fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
-    let first = actions.iter().find(|one| one.destination().is_none()).unwrap_or(&actions[0]);
+    let first = actions
+        .iter()
+        .find(|one| one.destination().is_none())
+        .unwrap_or(&actions[0]);
     let mut rule = dto::LifecycleRule {
         id: Some(first.id.clone()),
         status: dto::ExpirationStatus::from_static(if first.filter.is_disabled {
@@ -155,7 +225,10 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
         } else {
             "Enabled"
         }),
-        prefix: first.filter.has_bare_prefix.then(|| first.objects.prefix.clone()),
+        prefix: first
+            .filter
+            .has_bare_prefix
+            .then(|| first.objects.prefix.clone()),
         filter: (!first.filter.has_bare_prefix).then(|| render_filter(first)),
         abort_incomplete_multipart_upload: None,
         expiration: None,
@@ -165,9 +238,16 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
     };
     for one in actions {
         let date = one.filter.from_ms.map(|ms| time(ms.min(KEPT_MS)).into());
-        let days =
-            date.is_none().then(|| one.objects.older_than_ms.div_ceil(DAY_MS).try_into().unwrap_or(i32::MAX));
-        let storage_class = one.destination().map(|to| storage_class(Some(&to.pool)).into());
+        let days = date.is_none().then(|| {
+            one.objects
+                .older_than_ms
+                .div_ceil(DAY_MS)
+                .try_into()
+                .unwrap_or(i32::MAX)
+        });
+        let storage_class = one
+            .destination()
+            .map(|to| storage_class(Some(&to.pool)).into());
         let kept = |keep: u32| (keep > 0).then_some(keep as i32);
         match (&one.action, one.filter.versions) {
             (Action::Move(_), RuleVersions::Noncurrent { keep }) => rule
@@ -179,7 +259,13 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
                     storage_class,
                 }),
             (Action::Move(_), _) => {
-                rule.transitions.get_or_insert_default().push(dto::Transition { date, days, storage_class })
+                rule.transitions
+                    .get_or_insert_default()
+                    .push(dto::Transition {
+                        date,
+                        days,
+                        storage_class,
+                    })
             }
             (Action::Expire, RuleVersions::Noncurrent { keep }) => {
                 rule.noncurrent_version_expiration = Some(dto::NoncurrentVersionExpiration {
@@ -188,15 +274,21 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
                 })
             }
             (Action::Expire, _) => {
-                rule.expiration =
-                    Some(dto::LifecycleExpiration { date, days, ..rule.expiration.unwrap_or_default() })
+                rule.expiration = Some(dto::LifecycleExpiration {
+                    date,
+                    days,
+                    ..rule.expiration.unwrap_or_default()
+                })
             }
             (Action::PruneMarkers, _) => {
-                rule.expiration.get_or_insert_default().expired_object_delete_marker = Some(true)
+                rule.expiration
+                    .get_or_insert_default()
+                    .expired_object_delete_marker = Some(true)
             }
             (Action::AbortUploads, _) => {
-                rule.abort_incomplete_multipart_upload =
-                    Some(dto::AbortIncompleteMultipartUpload { days_after_initiation: days })
+                rule.abort_incomplete_multipart_upload = Some(dto::AbortIncompleteMultipartUpload {
+                    days_after_initiation: days,
+                })
             }
         }
     }
@@ -210,10 +302,17 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     let input = request.input;
     let mut rules = Vec::<LifecycleRule>::new();
     let mut ids = std::collections::BTreeSet::new();
-    for (number, rule) in
-        (1..).zip(input.lifecycle_configuration.ok_or_else(|| s3_error!(MalformedXML))?.rules)
-    {
-        let id = rule.id.clone().filter(|id| !id.is_empty()).unwrap_or_else(|| format!("unnamed-{number}"));
+    for (number, rule) in (1..).zip(
+        input
+            .lifecycle_configuration
+            .ok_or_else(|| s3_error!(MalformedXML))?
+            .rules,
+    ) {
+        let id = rule
+            .id
+            .clone()
+            .filter(|id| !id.is_empty())
+            .unwrap_or_else(|| format!("unnamed-{number}"));
         if !ids.insert(id.clone()) {
             return Err(s3_error!(InvalidArgument, "two rules have the id {id:?}"));
         }
@@ -222,7 +321,10 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     if let Some(minimum) = input.transition_default_minimum_object_size {
         for rule in rules.iter_mut().filter(|rule| moves_any_size(rule)) {
             if minimum.as_str() != DEFAULT_MINIMUM {
-                return Err(s3_error!(NotImplemented, "the only default minimum size is {DEFAULT_MINIMUM}"));
+                return Err(s3_error!(
+                    NotImplemented,
+                    "the only default minimum size is {DEFAULT_MINIMUM}"
+                ));
             }
             rule.filter.larger_than = Some(BELOW_MINIMUM);
         }
@@ -230,15 +332,27 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     let transition_default_minimum_object_size = default_minimum(&rules);
     let stored = configure::<()>(call, &input.bucket, Setting::Lifecycle(rules)).await;
     // Apart from the bucket, only a pool can be missing.
-    stored.map_err(|error| recode(error, S3ErrorCode::NoSuchKey, S3ErrorCode::InvalidStorageClass))?;
-    reply(dto::PutBucketLifecycleConfigurationOutput { transition_default_minimum_object_size })
+    stored.map_err(|error| {
+        recode(
+            error,
+            S3ErrorCode::NoSuchKey,
+            S3ErrorCode::InvalidStorageClass,
+        )
+    })?;
+    reply(dto::PutBucketLifecycleConfigurationOutput {
+        transition_default_minimum_object_size,
+    })
 }
 
 pub(super) async fn get_bucket_lifecycle_configuration(
     call: &Call,
     request: S3Request<dto::GetBucketLifecycleConfigurationInput>,
 ) -> Reply<dto::GetBucketLifecycleConfigurationOutput> {
-    let mut rules = call.client().lifecycle(bucket_name(&request.input.bucket)?).await.s3()?;
+    let mut rules = call
+        .client()
+        .lifecycle(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?;
     if rules.is_empty() {
         return Err(not_configured("NoSuchLifecycleConfiguration"));
     }
@@ -246,10 +360,17 @@ pub(super) async fn get_bucket_lifecycle_configuration(
     for rule in rules.iter_mut().filter(|rule| {
         minimum.is_some() && rule.destination().is_some() && rule.filter.smaller_than.is_none()
     }) {
-        rule.filter.larger_than.take_if(|size| *size == BELOW_MINIMUM);
+        rule.filter
+            .larger_than
+            .take_if(|size| *size == BELOW_MINIMUM);
     }
     reply(dto::GetBucketLifecycleConfigurationOutput {
-        rules: Some(rules.chunk_by(|a, b| a.id == b.id).map(render_rule).collect()),
+        rules: Some(
+            rules
+                .chunk_by(|a, b| a.id == b.id)
+                .map(render_rule)
+                .collect(),
+        ),
         transition_default_minimum_object_size: minimum,
     })
 }

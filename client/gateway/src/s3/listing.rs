@@ -38,22 +38,34 @@ struct Page {
 }
 
 fn objects(versions: Vec<dto::ObjectVersion>) -> Vec<dto::Object> {
-    let object =
-        |dto::ObjectVersion { key, e_tag, last_modified, size, owner, storage_class, .. }| dto::Object {
-            key,
-            e_tag,
-            last_modified,
-            size,
-            owner,
-            storage_class: storage_class.map(|class| class.as_str().to_string().into()),
-            ..Default::default()
-        };
+    let object = |dto::ObjectVersion {
+                      key,
+                      e_tag,
+                      last_modified,
+                      size,
+                      owner,
+                      storage_class,
+                      ..
+                  }| dto::Object {
+        key,
+        e_tag,
+        last_modified,
+        size,
+        owner,
+        storage_class: storage_class.map(|class| class.as_str().to_string().into()),
+        ..Default::default()
+    };
     versions.into_iter().map(object).collect()
 }
 
 /// Returns the longest start of a marker that is a valid name. Clients send any text.
 fn cursor(marker: &str) -> Option<ObjectName> {
-    ObjectName::new(marker[..marker.floor_char_boundary(1024)].split(char::is_control).next()?).ok()
+    ObjectName::new(
+        marker[..marker.floor_char_boundary(1024)]
+            .split(char::is_control)
+            .next()?,
+    )
+    .ok()
 }
 
 impl Listing {
@@ -82,7 +94,11 @@ impl Listing {
     }
 
     fn show(&self, name: &str) -> String {
-        if self.url_encoded { encode_path(name) } else { name.into() }
+        if self.url_encoded {
+            encode_path(name)
+        } else {
+            name.into()
+        }
     }
 
     fn shown_delimiter(&self) -> Option<String> {
@@ -107,8 +123,14 @@ impl Listing {
             next_version: last.map(|last| last.version.to_string()),
             ..Page::default()
         };
-        for VersionEntry { name, version, is_latest, kind } in
-            entries.into_iter().filter(|entry| entry.name.as_str() >= marker)
+        for VersionEntry {
+            name,
+            version,
+            is_latest,
+            kind,
+        } in entries
+            .into_iter()
+            .filter(|entry| entry.name.as_str() >= marker)
         {
             let key = Some(self.show(name.as_str()));
             let version_id = Some(version.to_string());
@@ -116,26 +138,31 @@ impl Listing {
             let owner = self.owner.clone();
             match kind {
                 VersionKind::Prefix => page.prefixes.push(dto::CommonPrefix { prefix: key }),
-                VersionKind::DeleteMarker { modified_ms } => page.markers.push(dto::DeleteMarkerEntry {
-                    is_latest,
-                    key,
-                    last_modified: Some(time(modified_ms).into()),
-                    owner,
-                    version_id,
-                }),
-                VersionKind::Object { record, etag: stored, moved_to, .. } => {
-                    page.versions.push(dto::ObjectVersion {
-                        key,
-                        version_id,
+                VersionKind::DeleteMarker { modified_ms } => {
+                    page.markers.push(dto::DeleteMarkerEntry {
                         is_latest,
+                        key,
+                        last_modified: Some(time(modified_ms).into()),
                         owner,
-                        e_tag: Some(ETag::Strong(etag(stored, record.file))),
-                        last_modified: Some(time(record.modified_ms).into()),
-                        size: Some(record.size as i64),
-                        storage_class: Some(storage_class(moved_to.as_ref()).into()),
-                        ..Default::default()
+                        version_id,
                     })
                 }
+                VersionKind::Object {
+                    record,
+                    etag: stored,
+                    moved_to,
+                    ..
+                } => page.versions.push(dto::ObjectVersion {
+                    key,
+                    version_id,
+                    is_latest,
+                    owner,
+                    e_tag: Some(ETag::Strong(etag(stored, record.file))),
+                    last_modified: Some(time(record.modified_ms).into()),
+                    size: Some(record.size as i64),
+                    storage_class: Some(storage_class(moved_to.as_ref()).into()),
+                    ..Default::default()
+                }),
             }
         }
         Ok(page)
@@ -147,8 +174,16 @@ pub(super) async fn list_objects(
     request: S3Request<dto::ListObjectsInput>,
 ) -> S3Result<S3Response<dto::ListObjectsOutput>> {
     let input = request.input;
-    let listing = Listing::new(input.prefix, input.delimiter, input.max_keys, input.encoding_type.as_ref())?;
-    let listing = Listing { owner: call.owner(), ..listing };
+    let listing = Listing::new(
+        input.prefix,
+        input.delimiter,
+        input.max_keys,
+        input.encoding_type.as_ref(),
+    )?;
+    let listing = Listing {
+        owner: call.owner(),
+        ..listing
+    };
     let marker = input.marker.unwrap_or_default();
     let page = listing.page(call, &input.bucket, &marker).await?;
     Ok(S3Response::new(dto::ListObjectsOutput {
@@ -172,13 +207,26 @@ pub(super) async fn list_objects_v2(
     request: S3Request<dto::ListObjectsV2Input>,
 ) -> S3Result<S3Response<dto::ListObjectsV2Output>> {
     let input = request.input;
-    let listing = Listing::new(input.prefix, input.delimiter, input.max_keys, input.encoding_type.as_ref())?;
-    let listing = Listing { owner: call.owner().filter(|_| input.fetch_owner == Some(true)), ..listing };
-    let token = input.continuation_token.as_deref().filter(|token| !token.is_empty());
+    let listing = Listing::new(
+        input.prefix,
+        input.delimiter,
+        input.max_keys,
+        input.encoding_type.as_ref(),
+    )?;
+    let listing = Listing {
+        owner: call.owner().filter(|_| input.fetch_owner == Some(true)),
+        ..listing
+    };
+    let token = input
+        .continuation_token
+        .as_deref()
+        .filter(|token| !token.is_empty());
     let marker = token
         .map(|token| percent_decode_str(token).decode_utf8_lossy().into_owned())
         .or(input.start_after.clone());
-    let page = listing.page(call, &input.bucket, &marker.unwrap_or_default()).await?;
+    let page = listing
+        .page(call, &input.bucket, &marker.unwrap_or_default())
+        .await?;
     Ok(S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: Some(listing.show(&listing.prefix)),
@@ -201,11 +249,25 @@ pub(super) async fn list_object_versions(
     request: S3Request<dto::ListObjectVersionsInput>,
 ) -> S3Result<S3Response<dto::ListObjectVersionsOutput>> {
     let input = request.input;
-    let listing = Listing::new(input.prefix, input.delimiter, input.max_keys, input.encoding_type.as_ref())?;
-    let after_version =
-        input.version_id_marker.as_deref().filter(|id| !id.is_empty()).map(str::parse).transpose();
+    let listing = Listing::new(
+        input.prefix,
+        input.delimiter,
+        input.max_keys,
+        input.encoding_type.as_ref(),
+    )?;
+    let after_version = input
+        .version_id_marker
+        .as_deref()
+        .filter(|id| !id.is_empty())
+        .map(str::parse)
+        .transpose();
     let after_version = after_version.map_err(|why| s3_error!(InvalidArgument, "{why}"))?;
-    let listing = Listing { owner: call.owner(), with_history: true, after_version, ..listing };
+    let listing = Listing {
+        owner: call.owner(),
+        with_history: true,
+        after_version,
+        ..listing
+    };
     let marker = input.key_marker.unwrap_or_default();
     let page = listing.page(call, &input.bucket, &marker).await?;
     Ok(S3Response::new(dto::ListObjectVersionsOutput {
@@ -231,12 +293,27 @@ pub(super) async fn list_multipart_uploads(
     request: S3Request<dto::ListMultipartUploadsInput>,
 ) -> S3Result<S3Response<dto::ListMultipartUploadsOutput>> {
     let input = request.input;
-    let listing =
-        Listing::new(input.prefix, input.delimiter, input.max_uploads, input.encoding_type.as_ref())?;
-    let id = input.upload_id_marker.as_ref().and_then(|id| id.parse().ok()).unwrap_or(UploadId([0xff; 16]));
-    let after = input.key_marker.as_deref().and_then(cursor).map(|name| Multipart { name, id });
-    let (mut found, more) =
-        call.client().multiparts(bucket_name(&input.bucket)?, listing.prefix.clone(), after).await.s3()?;
+    let listing = Listing::new(
+        input.prefix,
+        input.delimiter,
+        input.max_uploads,
+        input.encoding_type.as_ref(),
+    )?;
+    let id = input
+        .upload_id_marker
+        .as_ref()
+        .and_then(|id| id.parse().ok())
+        .unwrap_or(UploadId([0xff; 16]));
+    let after = input
+        .key_marker
+        .as_deref()
+        .and_then(cursor)
+        .map(|name| Multipart { name, id });
+    let (mut found, more) = call
+        .client()
+        .multiparts(bucket_name(&input.bucket)?, listing.prefix.clone(), after)
+        .await
+        .s3()?;
     let more = more || found.len() > listing.limit as usize;
     found.truncate(listing.limit as usize);
     let (mut uploads, mut prefixes) = (Vec::new(), Vec::new());
@@ -244,7 +321,9 @@ pub(super) async fn list_multipart_uploads(
         match common_prefix(name.as_str(), &listing.prefix, &listing.delimiter)
             .filter(|_| !listing.delimiter.is_empty())
         {
-            Some(prefix) => prefixes.push(dto::CommonPrefix { prefix: Some(listing.show(prefix)) }),
+            Some(prefix) => prefixes.push(dto::CommonPrefix {
+                prefix: Some(listing.show(prefix)),
+            }),
             None => uploads.push(dto::MultipartUpload {
                 key: Some(listing.show(name.as_str())),
                 upload_id: Some(id.to_string()),

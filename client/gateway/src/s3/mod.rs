@@ -155,18 +155,27 @@ impl S3Access for Operations {
             ));
         }
         if let Some(code) = settings::absent(operation) {
-            return reply::check_bucket(&call, bucket).await.and(Err(crate::error::not_configured(code)));
+            return reply::check_bucket(&call, bucket)
+                .await
+                .and(Err(crate::error::not_configured(code)));
         }
         if !SUPPORTED.contains(&operation) {
-            return Err(s3_error!(NotImplemented, "this gateway does not support {operation}"));
+            return Err(s3_error!(
+                NotImplemented,
+                "this gateway does not support {operation}"
+            ));
         }
-        call.check_understood(operation, context.uri(), context.headers()).await?;
+        call.check_understood(operation, context.uri(), context.headers())
+            .await?;
         if operation.starts_with("List") {
             call.reserve(LISTING_BYTES).await?;
-        } else if matches!(operation, "CreateBucket" | "DeleteObjects" | "CompleteMultipartUpload")
-            || operation.starts_with("Put") && operation != "PutObject"
+        } else if matches!(
+            operation,
+            "CreateBucket" | "DeleteObjects" | "CompleteMultipartUpload"
+        ) || operation.starts_with("Put") && operation != "PutObject"
         {
-            let length = header(context.headers(), "content-length").and_then(|length| length.parse().ok());
+            let length =
+                header(context.headers(), "content-length").and_then(|length| length.parse().ok());
             if length.is_some_and(|length| length > MAX_XML_BYTES)
                 || crate::aws_chunked::is_chunked(context.headers())
             {

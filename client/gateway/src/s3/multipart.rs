@@ -49,7 +49,9 @@ impl Upload {
     pub(super) fn of(bucket: &str, key: &str, id: &str) -> S3Result<Self> {
         Ok(Self {
             to: place(bucket, key)?,
-            id: id.parse().map_err(|_| s3_error!(NoSuchUpload, "the upload id is malformed"))?,
+            id: id
+                .parse()
+                .map_err(|_| s3_error!(NoSuchUpload, "the upload id is malformed"))?,
         })
     }
 
@@ -60,24 +62,47 @@ impl Upload {
         limit: u32,
     ) -> S3Result<(Attributes, Vec<Part>, bool)> {
         call.client()
-            .parts(self.to.0.clone(), Multipart { name: self.to.1.clone(), id: self.id }, after, limit)
+            .parts(
+                self.to.0.clone(),
+                Multipart {
+                    name: self.to.1.clone(),
+                    id: self.id,
+                },
+                after,
+                limit,
+            )
             .await
             .s3()
     }
 
     /// Checks that a part may be written, and returns its purpose and the upload's checksum algorithm.
-    async fn admit_part(&self, call: &Call, number: i32) -> S3Result<(Purpose, Option<&'static str>)> {
-        let number = u32::try_from(number).ok().filter(|number| (1..=MAX_PART_NUMBER).contains(number));
+    async fn admit_part(
+        &self,
+        call: &Call,
+        number: i32,
+    ) -> S3Result<(Purpose, Option<&'static str>)> {
+        let number = u32::try_from(number)
+            .ok()
+            .filter(|number| (1..=MAX_PART_NUMBER).contains(number));
         let number = number.ok_or_else(|| {
-            s3_error!(InvalidArgument, "the part number must be between 1 and {MAX_PART_NUMBER}")
+            s3_error!(
+                InvalidArgument,
+                "the part number must be between 1 and {MAX_PART_NUMBER}"
+            )
         })?;
         write::admit(call, &self.to, None).await?;
-        Ok((Purpose::Part(self.id, number), algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?))
+        Ok((
+            Purpose::Part(self.id, number),
+            algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?,
+        ))
     }
 }
 
 pub(super) fn algorithm_of(upload: &Attributes) -> S3Result<Option<&'static str>> {
-    attributes::get(upload, ALGORITHM).as_deref().map(digests::algorithm).transpose()
+    attributes::get(upload, ALGORITHM)
+        .as_deref()
+        .map(digests::algorithm)
+        .transpose()
 }
 
 pub(super) async fn create_multipart_upload(
@@ -85,7 +110,10 @@ pub(super) async fn create_multipart_upload(
     request: S3Request<dto::CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
-    let (to, mut stored) = (place(&input.bucket, &input.key)?, attributes::from_request(&headers)?);
+    let (to, mut stored) = (
+        place(&input.bucket, &input.key)?,
+        attributes::from_request(&headers)?,
+    );
     write::admit_object(call, &to, &headers).await?;
     // The completion reads the tags and the lock from these.
     stored.headers.extend(
@@ -98,7 +126,10 @@ pub(super) async fn create_multipart_upload(
         key: Some(input.key),
         ..Default::default()
     };
-    if let Some(algorithm) = header(&headers, ALGORITHM).map(digests::algorithm).transpose()? {
+    if let Some(algorithm) = header(&headers, ALGORITHM)
+        .map(digests::algorithm)
+        .transpose()?
+    {
         let kind = header(&headers, KIND).unwrap_or(if algorithm == "crc64nvme" {
             "FULL_OBJECT"
         } else {
@@ -110,11 +141,20 @@ pub(super) async fn create_multipart_upload(
                 "the checksum type {kind:?} is not available for {algorithm}"
             ));
         }
-        stored.headers.extend([(ALGORITHM.into(), algorithm.into()), (KIND.into(), kind.into())]);
+        stored.headers.extend([
+            (ALGORITHM.into(), algorithm.into()),
+            (KIND.into(), kind.into()),
+        ]);
         (output.checksum_algorithm, output.checksum_type) =
             (input.checksum_algorithm, Some(kind.to_string().into()));
     }
-    output.upload_id = Some(call.client().begin_multipart(to.0, to.1, stored).await.s3()?.to_string());
+    output.upload_id = Some(
+        call.client()
+            .begin_multipart(to.0, to.1, stored)
+            .await
+            .s3()?
+            .to_string(),
+    );
     Ok(S3Response::new(output))
 }
 
@@ -122,17 +162,35 @@ pub(super) async fn upload_part(
     call: &Call,
     request: S3Request<dto::UploadPartInput>,
 ) -> S3Result<S3Response<dto::UploadPartOutput>> {
-    let S3Request { input, headers, trailing_headers, .. } = request;
+    let S3Request {
+        input,
+        headers,
+        trailing_headers,
+        ..
+    } = request;
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
     let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
     let options = write::options(&upload.to, Condition::None);
     let mut stored = Attributes::default();
-    let received =
-        intake::receive(call, options, (&headers, input.body, trailing_headers), algorithm, &mut stored)
-            .await?;
-    let file = received.writer.finish(purpose, stored.clone()).await.s3()?.id;
+    let received = intake::receive(
+        call,
+        options,
+        (&headers, input.body, trailing_headers),
+        algorithm,
+        &mut stored,
+    )
+    .await?;
+    let file = received
+        .writer
+        .finish(purpose, stored.clone())
+        .await
+        .s3()?
+        .id;
     Ok(S3Response::with_headers(
-        dto::UploadPartOutput { e_tag: Some(ETag::Strong(stored.etag.clone())), ..Default::default() },
+        dto::UploadPartOutput {
+            e_tag: Some(ETag::Strong(stored.etag.clone())),
+            ..Default::default()
+        },
         write_headers(file, &stored),
     ))
 }
@@ -149,9 +207,14 @@ pub(super) async fn upload_part_copy(
     let range = match input.copy_source_range.as_deref().map(parse_range) {
         None => 0..size,
         Some(Some((Some(first), Some(last)))) if last < size => first..last + 1,
-        Some(Some((Some(_), Some(_)))) => return Err(s3_error!(InvalidRange, "the source has {size} bytes")),
+        Some(Some((Some(_), Some(_)))) => {
+            return Err(s3_error!(InvalidRange, "the source has {size} bytes"));
+        }
         Some(_) => {
-            return Err(s3_error!(InvalidArgument, "x-amz-copy-source-range must be bytes=FIRST-LAST"));
+            return Err(s3_error!(
+                InvalidArgument,
+                "x-amz-copy-source-range must be bytes=FIRST-LAST"
+            ));
         }
     };
     if range.end - range.start > MAX_PUT_BYTES {
@@ -159,7 +222,11 @@ pub(super) async fn upload_part_copy(
     }
     write::begin_copy(call, &[source.source()]).await?;
     let none = http::HeaderMap::new();
-    let mut writer = call.client().writer(write::options(&upload.to, Condition::None)).await.s3()?;
+    let mut writer = call
+        .client()
+        .writer(write::options(&upload.to, Condition::None))
+        .await
+        .s3()?;
     let mut digests = Digests::new(&none, algorithm)?;
     let mut parts = call.stream(source.source(), range, Budget::Reserved)?;
     while let Some(bytes) = parts.next().await.transpose()? {
@@ -167,7 +234,10 @@ pub(super) async fn upload_part_copy(
         writer.write(&bytes).await.s3()?;
     }
     let (md5, sum) = digests.finish(&none)?;
-    let mut stored = Attributes { etag: to_hex(&md5), headers: Vec::new() };
+    let mut stored = Attributes {
+        etag: to_hex(&md5),
+        headers: Vec::new(),
+    };
     attributes::add_checksum(&mut stored, sum.clone());
     writer.finish(purpose, stored).await.s3()?;
     let result = dto::CopyPartResult {
@@ -186,9 +256,18 @@ pub(super) async fn abort_multipart_upload(
     call: &Call,
     request: S3Request<dto::AbortMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::AbortMultipartUploadOutput>> {
-    let Upload { to: (bucket, name), id } =
-        Upload::of(&request.input.bucket, &request.input.key, &request.input.upload_id)?;
-    call.client().abort_multipart(bucket, Multipart { name, id }).await.s3()?;
+    let Upload {
+        to: (bucket, name),
+        id,
+    } = Upload::of(
+        &request.input.bucket,
+        &request.input.key,
+        &request.input.upload_id,
+    )?;
+    call.client()
+        .abort_multipart(bucket, Multipart { name, id })
+        .await
+        .s3()?;
     Ok(S3Response::new(dto::AbortMultipartUploadOutput::default()))
 }
 
@@ -197,8 +276,10 @@ pub(super) async fn list_parts(
     request: S3Request<dto::ListPartsInput>,
 ) -> S3Result<S3Response<dto::ListPartsOutput>> {
     let input = request.input;
-    let (after, limit) =
-        (input.part_number_marker.unwrap_or(0).max(0), input.max_parts.unwrap_or(1000).clamp(1, 1000));
+    let (after, limit) = (
+        input.part_number_marker.unwrap_or(0).max(0),
+        input.max_parts.unwrap_or(1000).clamp(1, 1000),
+    );
     let (_, parts, more) = Upload::of(&input.bucket, &input.key, &input.upload_id)?
         .parts(call, after as u32, limit as u32)
         .await?;

@@ -16,17 +16,35 @@ pub(super) async fn put_object(
     call: &Call,
     request: S3Request<dto::PutObjectInput>,
 ) -> Reply<dto::PutObjectOutput> {
-    let S3Request { input, headers, trailing_headers, .. } = request;
+    let S3Request {
+        input,
+        headers,
+        trailing_headers,
+        ..
+    } = request;
     let to = place(&input.bucket, &input.key)?;
     let mut stored = attributes::from_request(&headers)?;
     let properties = write::admit_object(call, &to, &headers).await?;
     let options = write::options(&to, write::condition(call, &to, &headers).await?);
-    let received =
-        intake::receive(call, options, (&headers, input.body, trailing_headers), None, &mut stored).await?;
-    let written = received.writer.finish_version(Purpose::Object, stored.clone(), properties).await.s3()?;
+    let received = intake::receive(
+        call,
+        options,
+        (&headers, input.body, trailing_headers),
+        None,
+        &mut stored,
+    )
+    .await?;
+    let written = received
+        .writer
+        .finish_version(Purpose::Object, stored.clone(), properties)
+        .await
+        .s3()?;
     let headers = write::headers(written.0.id, &written.1, &stored);
     Ok(S3Response::with_headers(
-        dto::PutObjectOutput { e_tag: Some(ETag::Strong(stored.etag)), ..Default::default() },
+        dto::PutObjectOutput {
+            e_tag: Some(ETag::Strong(stored.etag)),
+            ..Default::default()
+        },
         headers,
     ))
 }
@@ -42,7 +60,11 @@ pub(super) async fn copy_object(
     let file = source.source();
     let etag = etag_of(source.attributes.as_ref(), source.record.file);
     let old = source.attributes.unwrap_or_default();
-    let stored = match input.metadata_directive.as_ref().map(|directive| directive.as_str()) {
+    let stored = match input
+        .metadata_directive
+        .as_ref()
+        .map(|directive| directive.as_str())
+    {
         Some("REPLACE") => {
             let mut stored = attributes::from_request(&headers)?;
             attributes::add_checksum(&mut stored, attributes::checksum(&old));
@@ -56,10 +78,19 @@ pub(super) async fn copy_object(
             ));
         }
     };
-    match input.tagging_directive.as_ref().map(|directive| directive.as_str()) {
+    match input
+        .tagging_directive
+        .as_ref()
+        .map(|directive| directive.as_str())
+    {
         Some("REPLACE") => {}
         None | Some("COPY") => properties.tags = source.info.properties.tags,
-        _ => return Err(s3_error!(InvalidArgument, "the tagging directive must be COPY or REPLACE")),
+        _ => {
+            return Err(s3_error!(
+                InvalidArgument,
+                "the tagging directive must be COPY or REPLACE"
+            ));
+        }
     }
     properties.parts = source.info.properties.parts;
     // Keep the chunk size, so that the copy has the same CID.
@@ -67,7 +98,10 @@ pub(super) async fn copy_object(
         chunk_size: Some(source.manifest.chunk_size()),
         ..write::options(&to, write::condition(call, &to, &headers).await?)
     };
-    let stored = Attributes { etag: etag.clone(), ..stored };
+    let stored = Attributes {
+        etag: etag.clone(),
+        ..stored
+    };
     let (file, version) =
         write::concatenate(call, options, &[file], Purpose::Object, &stored, properties).await?;
     let result = dto::CopyObjectResult {
@@ -80,5 +114,8 @@ pub(super) async fn copy_object(
         copy_source_version_id: source.info.id.map(|id| id.to_string()),
         ..Default::default()
     };
-    Ok(S3Response::with_headers(output, write::headers(file, &version, &Attributes::default())))
+    Ok(S3Response::with_headers(
+        output,
+        write::headers(file, &version, &Attributes::default()),
+    ))
 }

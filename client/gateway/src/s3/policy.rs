@@ -30,12 +30,16 @@ fn actions(permission: Permission) -> &'static [&'static str] {
             "PutObjectTagging",
         ],
         Permission::Delete => &["DeleteObject"],
-        Permission::ReadVersions => {
-            &["GetObjectVersion", "GetObjectVersionAttributes", "GetObjectVersionTagging"]
-        }
-        Permission::DeleteVersions => {
-            &["DeleteObjectVersion", "DeleteObjectVersionTagging", "PutObjectVersionTagging"]
-        }
+        Permission::ReadVersions => &[
+            "GetObjectVersion",
+            "GetObjectVersionAttributes",
+            "GetObjectVersionTagging",
+        ],
+        Permission::DeleteVersions => &[
+            "DeleteObjectVersion",
+            "DeleteObjectVersionTagging",
+            "PutObjectVersionTagging",
+        ],
         Permission::List => &["ListBucket"],
         Permission::ListVersions => &["ListBucketVersions"],
         Permission::ListUploads => &["ListBucketMultipartUploads"],
@@ -46,7 +50,10 @@ fn actions(permission: Permission) -> &'static [&'static str] {
 const BASIC: [&str; 2] = ["GetBucketLocation", "GetBucketVersioning"];
 
 fn is_listing(permission: Permission) -> bool {
-    matches!(permission, Permission::List | Permission::ListVersions | Permission::ListUploads)
+    matches!(
+        permission,
+        Permission::List | Permission::ListVersions | Permission::ListUploads
+    )
 }
 
 #[derive(Deserialize)]
@@ -73,11 +80,19 @@ struct Statement {
 }
 
 fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+    value
+        .as_array()
+        .map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
 fn strings(value: &Value) -> Result<Vec<&str>, String> {
-    list(value).iter().map(|item| item.as_str().ok_or_else(|| format!("{item} must be a string"))).collect()
+    list(value)
+        .iter()
+        .map(|item| {
+            item.as_str()
+                .ok_or_else(|| format!("{item} must be a string"))
+        })
+        .collect()
 }
 
 /// A prefix, and whether it is a whole name.
@@ -95,8 +110,11 @@ fn names(pattern: &str) -> Result<Names, String> {
 
 impl Statement {
     fn users(&self) -> Result<Vec<Option<NodeName>>, String> {
-        let given =
-            self.principal.as_object().filter(|kinds| kinds.len() == 1).and_then(|kinds| kinds.get("AWS"));
+        let given = self
+            .principal
+            .as_object()
+            .filter(|kinds| kinds.len() == 1)
+            .and_then(|kinds| kinds.get("AWS"));
         let user = |text: &str| {
             let name = text.strip_prefix("arn:aws:iam:::user/").unwrap_or(text);
             (text != "*")
@@ -104,7 +122,10 @@ impl Statement {
                 .transpose()
                 .map_err(|_| format!("the principal {text:?} must be * or arn:aws:iam:::user/NAME"))
         };
-        strings(given.unwrap_or(&self.principal))?.into_iter().map(user).collect()
+        strings(given.unwrap_or(&self.principal))?
+            .into_iter()
+            .map(user)
+            .collect()
     }
 
     /// Returns the names that the statement lets a permission cover.
@@ -122,11 +143,16 @@ impl Statement {
                 Some((named, pattern)) if named == bucket || (named, pattern) == ("*", "*") => {
                     objects.push(names(pattern)?)
                 }
-                _ => return Err(format!("the resource {resource:?} must be {ARN}{bucket}, or lie below it")),
+                _ => {
+                    return Err(format!(
+                        "the resource {resource:?} must be {ARN}{bucket}, or lie below it"
+                    ));
+                }
             }
         }
         let conditions = Vec::from_iter(self.condition.iter().flat_map(|(test, keys)| {
-            keys.iter().map(move |(key, values)| (test.as_str(), key.as_str(), values))
+            keys.iter()
+                .map(move |(key, values)| (test.as_str(), key.as_str(), values))
         }));
         let listed = match (is_listing(permission), &conditions[..]) {
             (false, []) => return Ok(objects),
@@ -150,8 +176,8 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
     if text.len() > MAX_BYTES {
         return Err(format!("a policy is limited to {MAX_BYTES} bytes"));
     }
-    let policy: Policy =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
+    let policy: Policy = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        .map_err(|error| error.to_string())?;
     let mut granted = BTreeMap::<(Option<NodeName>, Names), BTreeSet<Permission>>::new();
     let mut included = BTreeMap::new();
     for statement in list(&policy.statement) {
@@ -160,22 +186,35 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             return Err("rights only add to scopes, so the effect must be Allow".into());
         }
         let users = BTreeSet::from_iter(statement.users()?);
-        for action in
-            BTreeSet::from_iter(strings(&statement.action)?.into_iter().map(str::to_ascii_lowercase))
-        {
+        for action in BTreeSet::from_iter(
+            strings(&statement.action)?
+                .into_iter()
+                .map(str::to_ascii_lowercase),
+        ) {
             let is = |name: &&str| {
-                action.strip_prefix("s3:").is_some_and(|given| given.eq_ignore_ascii_case(name))
+                action
+                    .strip_prefix("s3:")
+                    .is_some_and(|given| given.eq_ignore_ascii_case(name))
             };
             if BASIC.iter().any(is) {
                 continue;
             }
-            let permission =
-                Permission::EVERY.iter().copied().find(|permission| actions(*permission).iter().any(is));
+            let permission = Permission::EVERY
+                .iter()
+                .copied()
+                .find(|permission| actions(*permission).iter().any(is));
             let permission = permission.ok_or_else(|| format!("no right allows {action:?}; name actions on objects and listings one by one, or give the user a scope"))?;
-            let target = if is(&actions(permission)[0]) { &mut granted } else { &mut included };
+            let target = if is(&actions(permission)[0]) {
+                &mut granted
+            } else {
+                &mut included
+            };
             for names in statement.covers(bucket, permission)? {
                 users.iter().for_each(|user| {
-                    _ = target.entry((user.clone(), names.clone())).or_default().insert(permission)
+                    _ = target
+                        .entry((user.clone(), names.clone()))
+                        .or_default()
+                        .insert(permission)
                 });
                 if target.len() > MAX_RIGHTS {
                     return Err(format!(
@@ -205,7 +244,12 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
     }
     Ok(granted
         .into_iter()
-        .map(|((user, (prefix, is_exact)), permissions)| Right { user, prefix, is_exact, permissions })
+        .map(|((user, (prefix, is_exact)), permissions)| Right {
+            user,
+            prefix,
+            is_exact,
+            permissions,
+        })
         .collect())
 }
 
@@ -213,19 +257,36 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
 pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
     let mut statements = Vec::new();
     for right in rights {
-        let principal = right.user.as_ref().map_or("*".into(), |user| format!("arn:aws:iam:::user/{user}"));
+        let principal = right
+            .user
+            .as_ref()
+            .map_or("*".into(), |user| format!("arn:aws:iam:::user/{user}"));
         // These are Amazon's escapes.
-        let escape = |c| if matches!(c, '*' | '?') { format!("${{{c}}}") } else { String::from(c) };
-        let pattern =
-            String::from_iter(right.prefix.chars().map(escape)) + if right.is_exact { "" } else { "*" };
+        let escape = |c| {
+            if matches!(c, '*' | '?') {
+                format!("${{{c}}}")
+            } else {
+                String::from(c)
+            }
+        };
+        let pattern = String::from_iter(right.prefix.chars().map(escape))
+            + if right.is_exact { "" } else { "*" };
         for lists in [false, true] {
-            let permissions = right.permissions.iter().filter(|permission| is_listing(**permission) == lists);
-            let allowed =
-                Vec::from_iter(permissions.map(|permission| format!("s3:{}", actions(*permission)[0])));
+            let permissions = right
+                .permissions
+                .iter()
+                .filter(|permission| is_listing(**permission) == lists);
+            let allowed = Vec::from_iter(
+                permissions.map(|permission| format!("s3:{}", actions(*permission)[0])),
+            );
             let mut statement =
                 json!({"Effect": "Allow", "Principal": {"AWS": principal}, "Action": allowed});
-            statement["Resource"] =
-                if lists { format!("{ARN}{bucket}") } else { format!("{ARN}{bucket}/{pattern}") }.into();
+            statement["Resource"] = if lists {
+                format!("{ARN}{bucket}")
+            } else {
+                format!("{ARN}{bucket}/{pattern}")
+            }
+            .into();
             if lists && pattern != "*" {
                 statement["Condition"] = json!({"StringLike": {"s3:prefix": pattern}});
             }
@@ -247,7 +308,11 @@ mod tests {
             is_exact,
             permissions: Permission::EVERY.iter().copied().collect(),
         };
-        let rights = [right("", "", false), right("a", "", true), right("a", "门店/\"", false)];
+        let rights = [
+            right("", "", false),
+            right("a", "", true),
+            right("a", "门店/\"", false),
+        ];
         assert_eq!(parse("b", &render("b", &rights)).unwrap(), rights);
     }
 
@@ -269,7 +334,10 @@ mod tests {
             ("Action", json!("s3:*")),
             ("Action", json!(["s3:GetObject", "s3:PutObjectTagging"])),
             ("Principal", json!({"Service": "*"})),
-            ("Condition", json!({"IpAddress": {"aws:SourceIp": "10.0.0.0/8"}})),
+            (
+                "Condition",
+                json!({"IpAddress": {"aws:SourceIp": "10.0.0.0/8"}}),
+            ),
             ("Condition", json!({"StringLike": {"s3:prefix": "a*"}})),
         ] {
             assert!(with(field, value.clone()).is_err(), "{field}: {value}");

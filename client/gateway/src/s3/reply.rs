@@ -14,7 +14,10 @@ pub(super) fn reply<T>(output: T) -> Reply<T> {
 
 pub(super) async fn configure<T: Default>(call: &Call, bucket: &str, setting: Setting) -> Reply<T> {
     let bucket = bucket_name(bucket)?;
-    call.client().configure(bucket.clone(), setting).await.s3()?;
+    call.client()
+        .configure(bucket.clone(), setting)
+        .await
+        .s3()?;
     call.gateway.cors.forget(&bucket);
     reply(T::default())
 }
@@ -32,5 +35,9 @@ pub(super) async fn document(
     missing: &'static str,
 ) -> S3Result<String> {
     check_bucket(call, bucket).await?;
-    call.client().document(bucket_name(bucket)?, kind).await.s3()?.ok_or_else(|| not_configured(missing))
+    call.client()
+        .document(bucket_name(bucket)?, kind)
+        .await
+        .s3()?
+        .ok_or_else(|| not_configured(missing))
 }

@@ -16,14 +16,25 @@ pub(super) async fn put_bucket_cors(
 ) -> Reply<dto::PutBucketCorsOutput> {
     let rules = request.input.cors_configuration;
     cors::check(&rules.cors_rules)?;
-    configure(call, &request.input.bucket, Setting::Cors(Some(xml::write(|out| rules.serialize(out))?))).await
+    configure(
+        call,
+        &request.input.bucket,
+        Setting::Cors(Some(xml::write(|out| rules.serialize(out))?)),
+    )
+    .await
 }
 
 pub(super) async fn get_bucket_cors(
     call: &Call,
     request: S3Request<dto::GetBucketCorsInput>,
 ) -> Reply<dto::GetBucketCorsOutput> {
-    let text = document(call, &request.input.bucket, Document::Cors, "NoSuchCORSConfiguration").await?;
+    let text = document(
+        call,
+        &request.input.bucket,
+        Document::Cors,
+        "NoSuchCORSConfiguration",
+    )
+    .await?;
     reply(dto::GetBucketCorsOutput {
         cors_rules: Some(xml::read::<dto::CORSConfiguration>(&text)?.cors_rules),
     })
@@ -42,8 +53,12 @@ pub(super) async fn put_bucket_tagging(
 ) -> Reply<dto::PutBucketTaggingOutput> {
     let tagging = request.input.tagging;
     properties::tags(tagging.tag_set.clone(), MAX_BUCKET_TAGS)?;
-    configure(call, &request.input.bucket, Setting::Tags(Some(xml::write(|out| tagging.serialize(out))?)))
-        .await
+    configure(
+        call,
+        &request.input.bucket,
+        Setting::Tags(Some(xml::write(|out| tagging.serialize(out))?)),
+    )
+    .await
 }
 
 pub(super) async fn get_bucket_tagging(
@@ -51,7 +66,9 @@ pub(super) async fn get_bucket_tagging(
     request: S3Request<dto::GetBucketTaggingInput>,
 ) -> Reply<dto::GetBucketTaggingOutput> {
     let text = document(call, &request.input.bucket, Document::Tags, "NoSuchTagSet").await?;
-    reply(dto::GetBucketTaggingOutput { tag_set: xml::read::<dto::Tagging>(&text)?.tag_set })
+    reply(dto::GetBucketTaggingOutput {
+        tag_set: xml::read::<dto::Tagging>(&text)?.tag_set,
+    })
 }
 
 pub(super) async fn delete_bucket_tagging(
@@ -66,7 +83,9 @@ pub(super) async fn get_bucket_request_payment(
     request: S3Request<dto::GetBucketRequestPaymentInput>,
 ) -> Reply<dto::GetBucketRequestPaymentOutput> {
     check_bucket(call, &request.input.bucket).await?;
-    reply(dto::GetBucketRequestPaymentOutput { payer: Some(dto::Payer::from_static("BucketOwner")) })
+    reply(dto::GetBucketRequestPaymentOutput {
+        payer: Some(dto::Payer::from_static("BucketOwner")),
+    })
 }
 
 /// Returns the error code with which Amazon S3 answers this read if the feature is not configured.

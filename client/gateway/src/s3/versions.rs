@@ -4,7 +4,8 @@ use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Request, S3Result, dto, s3_error};
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::{
-    DefaultRetention, LockMode, MAX_TAGS, ObjectLock, Retention, Tags, VersionChange, VersionRef, Versioning,
+    DefaultRetention, LockMode, MAX_TAGS, ObjectLock, Retention, Tags, VersionChange, VersionRef,
+    Versioning,
 };
 
 use super::multipart::{KIND, with_checksum};
@@ -29,7 +30,13 @@ macro_rules! target {
 
 async fn set_versioning<T: Default>(call: &Call, bucket: &str, versioning: Versioning) -> Reply<T> {
     let changed = configure(call, bucket, Setting::Versioning(versioning)).await;
-    changed.map_err(|error| recode(error, S3ErrorCode::PreconditionFailed, S3ErrorCode::InvalidBucketState))
+    changed.map_err(|error| {
+        recode(
+            error,
+            S3ErrorCode::PreconditionFailed,
+            S3ErrorCode::InvalidBucketState,
+        )
+    })
 }
 
 pub(super) async fn put_bucket_versioning(
@@ -37,13 +44,24 @@ pub(super) async fn put_bucket_versioning(
     request: S3Request<dto::PutBucketVersioningInput>,
 ) -> Reply<dto::PutBucketVersioningOutput> {
     let wanted = request.input.versioning_configuration;
-    if wanted.mfa_delete.is_some_and(|mfa| mfa.as_str() != "Disabled") {
-        return Err(s3_error!(NotImplemented, "this gateway does not support MFA delete; use Object Lock"));
+    if wanted
+        .mfa_delete
+        .is_some_and(|mfa| mfa.as_str() != "Disabled")
+    {
+        return Err(s3_error!(
+            NotImplemented,
+            "this gateway does not support MFA delete; use Object Lock"
+        ));
     }
     let versioning = match wanted.status.as_ref().map(|status| status.as_str()) {
         Some("Enabled") => Versioning::Enabled,
         Some("Suspended") => Versioning::Suspended,
-        _ => return Err(s3_error!(MalformedXML, "the status must be Enabled or Suspended")),
+        _ => {
+            return Err(s3_error!(
+                MalformedXML,
+                "the status must be Enabled or Suspended"
+            ));
+        }
     };
     set_versioning(call, &request.input.bucket, versioning).await
 }
@@ -52,7 +70,12 @@ pub(super) async fn get_bucket_versioning(
     call: &Call,
     request: S3Request<dto::GetBucketVersioningInput>,
 ) -> Reply<dto::GetBucketVersioningOutput> {
-    let status = match call.client().versioning(bucket_name(&request.input.bucket)?).await.s3()? {
+    let status = match call
+        .client()
+        .versioning(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?
+    {
         Versioning::Off => None,
         Versioning::Suspended => Some("Suspended"),
         Versioning::Enabled | Versioning::Locking(_) => Some("Enabled"),
@@ -73,7 +96,12 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
     let (count, unit_ms) = match (given.days, given.years) {
         (Some(days), None) => (days, DAY_MS),
         (None, Some(years)) => (years, YEAR_MS),
-        _ => return Err(s3_error!(MalformedXML, "a default retention has either days or years")),
+        _ => {
+            return Err(s3_error!(
+                MalformedXML,
+                "a default retention has either days or years"
+            ));
+        }
     };
     let period_ms = u64::try_from(count).unwrap_or(0).saturating_mul(unit_ms);
     if !(1..=MAX_YEARS * YEAR_MS).contains(&period_ms) {
@@ -83,7 +111,10 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
             format!("the period must be between a day and {MAX_YEARS} years"),
         ));
     }
-    Ok(DefaultRetention { mode: mode(given.mode)?, period_ms })
+    Ok(DefaultRetention {
+        mode: mode(given.mode)?,
+        period_ms,
+    })
 }
 
 pub(super) async fn put_object_lock_configuration(
@@ -91,10 +122,17 @@ pub(super) async fn put_object_lock_configuration(
     request: S3Request<dto::PutObjectLockConfigurationInput>,
 ) -> Reply<dto::PutObjectLockConfigurationOutput> {
     let wanted = request.input.object_lock_configuration.unwrap_or_default();
-    if wanted.object_lock_enabled.is_none_or(|status| status.as_str() != "Enabled") {
+    if wanted
+        .object_lock_enabled
+        .is_none_or(|status| status.as_str() != "Enabled")
+    {
         return Err(s3_error!(MalformedXML, "ObjectLockEnabled must be Enabled"));
     }
-    let default = wanted.rule.and_then(|rule| rule.default_retention).map(default_retention).transpose()?;
+    let default = wanted
+        .rule
+        .and_then(|rule| rule.default_retention)
+        .map(default_retention)
+        .transpose()?;
     set_versioning(call, &request.input.bucket, Versioning::Locking(default)).await
 }
 
@@ -102,13 +140,18 @@ pub(super) async fn get_object_lock_configuration(
     call: &Call,
     request: S3Request<dto::GetObjectLockConfigurationInput>,
 ) -> Reply<dto::GetObjectLockConfigurationOutput> {
-    let Versioning::Locking(default) =
-        call.client().versioning(bucket_name(&request.input.bucket)?).await.s3()?
+    let Versioning::Locking(default) = call
+        .client()
+        .versioning(bucket_name(&request.input.bucket)?)
+        .await
+        .s3()?
     else {
         return Err(not_configured("ObjectLockConfigurationNotFoundError"));
     };
     let rule = default.map(|DefaultRetention { mode, period_ms }| {
-        let years = period_ms.is_multiple_of(YEAR_MS).then_some((period_ms / YEAR_MS) as i32);
+        let years = period_ms
+            .is_multiple_of(YEAR_MS)
+            .then_some((period_ms / YEAR_MS) as i32);
         let days = years.is_none().then_some(period_ms.div_ceil(DAY_MS) as i32);
         dto::ObjectLockRule {
             default_retention: Some(dto::DefaultRetention {
@@ -122,7 +165,9 @@ pub(super) async fn get_object_lock_configuration(
         object_lock_enabled: Some(dto::ObjectLockEnabled::from_static("Enabled")),
         rule,
     };
-    reply(dto::GetObjectLockConfigurationOutput { object_lock_configuration: Some(configuration) })
+    reply(dto::GetObjectLockConfigurationOutput {
+        object_lock_configuration: Some(configuration),
+    })
 }
 
 async fn change<T: Default>(call: &Call, version: VersionRef, change: VersionChange) -> Reply<T> {
@@ -151,16 +196,30 @@ pub(super) async fn put_object_retention(
 ) -> Reply<dto::PutObjectRetentionOutput> {
     let version = target!(request.input);
     let retention = match request.input.retention.unwrap_or_default() {
-        dto::ObjectLockRetention { mode: None, retain_until_date: None } => None,
-        dto::ObjectLockRetention { retain_until_date: None, .. } => {
+        dto::ObjectLockRetention {
+            mode: None,
+            retain_until_date: None,
+        } => None,
+        dto::ObjectLockRetention {
+            retain_until_date: None,
+            ..
+        } => {
             return Err(s3_error!(MalformedXML, "a retention needs a date"));
         }
-        dto::ObjectLockRetention { mode: given, retain_until_date: Some(until) } => {
-            Some(Retention { mode: mode(given)?, until_ms: properties::millis(until) })
-        }
+        dto::ObjectLockRetention {
+            mode: given,
+            retain_until_date: Some(until),
+        } => Some(Retention {
+            mode: mode(given)?,
+            until_ms: properties::millis(until),
+        }),
     };
     check_locking(call, &version.bucket).await?;
-    let bypass = bypasses(call, &version.bucket, request.input.bypass_governance_retention);
+    let bypass = bypasses(
+        call,
+        &version.bucket,
+        request.input.bypass_governance_retention,
+    );
     change(call, version, VersionChange::Retain { retention, bypass }).await
 }
 
@@ -176,7 +235,9 @@ pub(super) async fn get_object_retention(
         mode: Some(mode_name(found.mode).to_string().into()),
         retain_until_date: Some(time(found.until_ms).into()),
     };
-    reply(dto::GetObjectRetentionOutput { retention: Some(retention) })
+    reply(dto::GetObjectRetentionOutput {
+        retention: Some(retention),
+    })
 }
 
 pub(super) async fn put_object_legal_hold(
@@ -184,7 +245,10 @@ pub(super) async fn put_object_legal_hold(
     request: S3Request<dto::PutObjectLegalHoldInput>,
 ) -> Reply<dto::PutObjectLegalHoldOutput> {
     let version = target!(request.input);
-    let is_held = request.input.legal_hold.and_then(|hold| properties::parse_hold(hold.status?.as_str()));
+    let is_held = request
+        .input
+        .legal_hold
+        .and_then(|hold| properties::parse_hold(hold.status?.as_str()));
     let is_held = is_held.ok_or_else(|| s3_error!(MalformedXML, "the status must be ON or OFF"))?;
     check_locking(call, &version.bucket).await?;
     change(call, version, VersionChange::Hold(is_held)).await
@@ -194,9 +258,15 @@ pub(super) async fn get_object_legal_hold(
     call: &Call,
     request: S3Request<dto::GetObjectLegalHoldInput>,
 ) -> Reply<dto::GetObjectLegalHoldOutput> {
-    let status = if lock(call, target!(request.input)).await?.legal_hold { "ON" } else { "OFF" };
+    let status = if lock(call, target!(request.input)).await?.legal_hold {
+        "ON"
+    } else {
+        "OFF"
+    };
     reply(dto::GetObjectLegalHoldOutput {
-        legal_hold: Some(dto::ObjectLockLegalHold { status: Some(status.to_string().into()) }),
+        legal_hold: Some(dto::ObjectLockLegalHold {
+            status: Some(status.to_string().into()),
+        }),
     })
 }
 
@@ -216,7 +286,12 @@ pub(super) async fn delete_object_tagging(
     call: &Call,
     request: S3Request<dto::DeleteObjectTaggingInput>,
 ) -> Reply<dto::DeleteObjectTaggingOutput> {
-    change(call, target!(request.input), VersionChange::Tags(Tags::new())).await
+    change(
+        call,
+        target!(request.input),
+        VersionChange::Tags(Tags::new()),
+    )
+    .await
 }
 
 pub(super) async fn get_object_tagging(
@@ -250,14 +325,23 @@ pub(super) async fn get_object_attributes(
     let count = all.len() as i32;
     let after = input.part_number_marker.unwrap_or(0).clamp(0, count);
     let limit = input.max_parts.unwrap_or(1000).clamp(1, 1000);
-    let listed = (1..).zip(all).skip(after as usize).take(limit as usize).map(|(number, part)| {
-        let entry = dto::ObjectPart {
-            part_number: Some(number),
-            size: Some((part.range.end - part.range.start) as i64),
-            ..Default::default()
-        };
-        with_checksum!(sum.as_ref().map(|(algorithm, _)| *algorithm).zip(part.checksum), entry)
-    });
+    let listed = (1..)
+        .zip(all)
+        .skip(after as usize)
+        .take(limit as usize)
+        .map(|(number, part)| {
+            let entry = dto::ObjectPart {
+                part_number: Some(number),
+                size: Some((part.range.end - part.range.start) as i64),
+                ..Default::default()
+            };
+            with_checksum!(
+                sum.as_ref()
+                    .map(|(algorithm, _)| *algorithm)
+                    .zip(part.checksum),
+                entry
+            )
+        });
     let object_parts = (count > 0).then(|| dto::GetObjectAttributesParts {
         is_truncated: Some(after + limit < count),
         max_parts: Some(limit),
@@ -266,8 +350,10 @@ pub(super) async fn get_object_attributes(
         parts: Some(listed.collect()),
         total_parts_count: Some(count),
     });
-    let checksum =
-        dto::Checksum { checksum_type: attributes::get(&stored, KIND).map(Into::into), ..Default::default() };
+    let checksum = dto::Checksum {
+        checksum_type: attributes::get(&stored, KIND).map(Into::into),
+        ..Default::default()
+    };
     reply(dto::GetObjectAttributesOutput {
         checksum: (wants("Checksum") && sum.is_some()).then(|| with_checksum!(sum, checksum)),
         e_tag: wants("ETag").then_some(ETag::Strong(etag)),

@@ -9,7 +9,9 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::identity::Access;
 use wmall_proto::rpc::Condition;
 use wmall_proto::sharing::Permission;
-use wmall_proto::versions::{ObjectLock, Properties, VersionId, VersionOutcome, VersionRef, Versioning};
+use wmall_proto::versions::{
+    ObjectLock, Properties, VersionId, VersionOutcome, VersionRef, Versioning,
+};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 
 use crate::attributes::{etag_of, write_headers};
@@ -47,21 +49,34 @@ pub(super) fn is_public_acl(acl: &str) -> S3Result<bool> {
 /// Checks the caller's right and the ACL before any data is stored. The metadata nodes check the right again at commit.
 pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>) -> S3Result {
     if !call.has_scope(bucket, Access::Write)
-        && !call.client().permits(bucket, name, Permission::Write).await.s3()?
+        && !call
+            .client()
+            .permits(bucket, name, Permission::Write)
+            .await
+            .s3()?
     {
         return Err(s3_error!(
             AccessDenied,
             "this request requires the scope {bucket}:write, or a right to write this name"
         ));
     }
-    let Some(acl) = acl.filter(|acl| *acl != "bucket-owner-full-control") else { return Ok(()) };
+    let Some(acl) = acl.filter(|acl| *acl != "bucket-owner-full-control") else {
+        return Ok(());
+    };
     // As on Amazon S3, a private ACL does not override a policy. rclone sends one by default.
     match is_public_acl(acl)? {
         false if call.client().is_public(bucket.clone()).await.s3()? => Err(s3_error!(
             AccessDenied,
             "the bucket is public, so an object in it cannot be private; send public-read or no ACL"
         )),
-        true if !call.gateway.sessions.anonymous.permits(bucket, name, Permission::Read).await.s3()? => {
+        true if !call
+            .gateway
+            .sessions
+            .anonymous
+            .permits(bucket, name, Permission::Read)
+            .await
+            .s3()? =>
+        {
             Err(s3_error!(
                 AccessDenied,
                 "public-read is accepted only in a public bucket or under a public prefix; see `wmall bucket rights`"
@@ -72,20 +87,31 @@ pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>
 }
 
 /// Like [`admit`], and returns the tags and the lock of the new object.
-pub(super) async fn admit_object(call: &Call, to: &Place, headers: &HeaderMap) -> S3Result<Properties> {
+pub(super) async fn admit_object(
+    call: &Call,
+    to: &Place,
+    headers: &HeaderMap,
+) -> S3Result<Properties> {
     admit(call, to, header(headers, "x-amz-acl")).await?;
     let properties = properties::from_request(headers)?;
     if properties.lock != ObjectLock::default() {
         check_locking(call, &to.0).await?;
         if !call.has_scope(&to.0, Access::Write) {
-            return Err(s3_error!(AccessDenied, "locking an object requires the scope {}:write", to.0));
+            return Err(s3_error!(
+                AccessDenied,
+                "locking an object requires the scope {}:write",
+                to.0
+            ));
         }
         if properties
             .lock
             .retention
             .is_some_and(|retention| !retention.binds(wmall_runtime::clock::now_ms(), false))
         {
-            return Err(s3_error!(InvalidArgument, "the retention must end in the future"));
+            return Err(s3_error!(
+                InvalidArgument,
+                "the retention must end in the future"
+            ));
         }
     }
     Ok(properties)
@@ -94,7 +120,10 @@ pub(super) async fn admit_object(call: &Call, to: &Place, headers: &HeaderMap) -
 pub(super) async fn check_locking(call: &Call, bucket: &BucketName) -> S3Result {
     match call.client().versioning(bucket.clone()).await.s3()? {
         Versioning::Locking(_) => Ok(()),
-        _ => Err(s3_error!(InvalidRequest, "the bucket has no Object Lock configuration")),
+        _ => Err(s3_error!(
+            InvalidRequest,
+            "the bucket has no Object Lock configuration"
+        )),
     }
 }
 
@@ -117,8 +146,13 @@ pub(super) fn headers(file: FileId, version: &VersionOutcome, stored: &Attribute
 /// Reserves the memory for copying from `files`, which may take long.
 pub(super) async fn begin_copy(call: &Call, files: &[SourceFile]) -> S3Result {
     let size: u64 = files.iter().map(|source| source.file.size()).sum();
-    let chunk = files.iter().map(|source| u64::from(source.file.chunk_size())).max().unwrap_or(0);
-    call.reserve((4 * size + (64 << 10)).min(WRITER_BYTES) + chunk.min(size)).await?;
+    let chunk = files
+        .iter()
+        .map(|source| u64::from(source.file.chunk_size()))
+        .max()
+        .unwrap_or(0);
+    call.reserve((4 * size + (64 << 10)).min(WRITER_BYTES) + chunk.min(size))
+        .await?;
     call.is_long.notify_one();
     Ok(())
 }
@@ -129,7 +163,10 @@ pub(super) async fn condition(
     (bucket, name): &Place,
     headers: &HeaderMap,
 ) -> S3Result<Condition> {
-    match (header(headers, "if-match"), header(headers, "if-none-match")) {
+    match (
+        header(headers, "if-match"),
+        header(headers, "if-none-match"),
+    ) {
         (None, None) => Ok(Condition::None),
         (None, Some("*")) => Ok(Condition::Absent),
         (must_match, must_not_match) => {
@@ -140,7 +177,10 @@ pub(super) async fn condition(
                 found => found.s3()?,
             };
             let etag = etag_of(object.attributes.as_ref(), object.record.file);
-            let current = Validators { etag: &etag, modified_ms: 0 };
+            let current = Validators {
+                etag: &etag,
+                modified_ms: 0,
+            };
             let holds = must_match.is_none_or(|list| current.matches(list, false))
                 && !must_not_match.is_some_and(|list| current.matches(list, true));
             holds
@@ -151,7 +191,11 @@ pub(super) async fn condition(
 }
 
 pub(super) fn options(place: &Place, condition: Condition) -> PutOptions {
-    PutOptions { object: Some(place.clone()), condition, ..PutOptions::default() }
+    PutOptions {
+        object: Some(place.clone()),
+        condition,
+        ..PutOptions::default()
+    }
 }
 
 /// Looks up the source of a copy, and checks its conditions.
@@ -160,8 +204,16 @@ pub(super) async fn source(
     source: &CopySource,
     headers: &HeaderMap,
 ) -> S3Result<(VersionRef, Object)> {
-    let CopySource::Bucket { bucket, key, version_id } = source else {
-        return Err(s3_error!(NotImplemented, "the source of a copy must be BUCKET/KEY"));
+    let CopySource::Bucket {
+        bucket,
+        key,
+        version_id,
+    } = source
+    else {
+        return Err(s3_error!(
+            NotImplemented,
+            "the source of a copy must be BUCKET/KEY"
+        ));
     };
     let from = version_ref(bucket, key, version_id.as_deref())?;
     let object = call.object(&from, true).await?;
@@ -171,7 +223,10 @@ pub(super) async fn source(
     };
     match validators.evaluate(headers, "x-amz-copy-source-") {
         Outcome::Proceed => Ok((from, object)),
-        _ => Err(s3_error!(PreconditionFailed, "a condition on the source does not hold")),
+        _ => Err(s3_error!(
+            PreconditionFailed,
+            "a condition on the source does not hold"
+        )),
     }
 }
 
@@ -190,16 +245,23 @@ pub(super) async fn concatenate(
         let mut writer = call.client().writer(options.clone()).await.s3()?;
         for (number, source) in files.iter().enumerate() {
             let shared = if may_share {
-                writer.share(&source.file, source.pool, number + 1 == files.len()).await.s3()?
+                writer
+                    .share(&source.file, source.pool, number + 1 == files.len())
+                    .await
+                    .s3()?
             } else {
                 0
             };
-            let mut parts = call.stream(source.clone(), shared..source.file.size(), Budget::Reserved)?;
+            let mut parts =
+                call.stream(source.clone(), shared..source.file.size(), Budget::Reserved)?;
             while let Some(bytes) = parts.next().await {
                 writer.write(&bytes?).await.s3()?;
             }
         }
-        match writer.finish_version(purpose, stored.clone(), properties.clone()).await {
+        match writer
+            .finish_version(purpose, stored.clone(), properties.clone())
+            .await
+        {
             // A shared chunk has too few pieces left for a commit, but may still be readable.
             Err(error) if may_share && error.code() == ErrorCode::UploadFenced => may_share = false,
             result => return result.map(|(summary, version)| (summary.id, version)).s3(),

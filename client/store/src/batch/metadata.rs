@@ -28,17 +28,30 @@ impl ClientInner {
             Request::Metadata(request) => Write::of(request),
             _ => None,
         };
-        let Some(write) = write else { return self.members.try_until(&self.wrap(request), deadline).await };
-        match self.combine(&self.queues.writes, (write, 0), send_writes).await {
+        let Some(write) = write else {
+            return self.members.try_until(&self.wrap(request), deadline).await;
+        };
+        match self
+            .combine(&self.queues.writes, (write, 0), send_writes)
+            .await
+        {
             Joined::Done(Attempt::Final(result)) => {
-                result.map(Response::from).map_err(|error| Refused { error, may_have_effect: false })
+                result.map(Response::from).map_err(|error| Refused {
+                    error,
+                    may_have_effect: false,
+                })
             }
             // The request id stays the same, so the write takes effect at most once.
             Joined::Done(Attempt::Uncertain) => {
                 let retried = self.members.try_until(&self.wrap(request), deadline).await;
-                retried.map_err(|refused| Refused { may_have_effect: true, ..refused })
+                retried.map_err(|refused| Refused {
+                    may_have_effect: true,
+                    ..refused
+                })
             }
-            _single @ Joined::Single { .. } => self.members.try_until(&self.wrap(request), deadline).await,
+            _single @ Joined::Single { .. } => {
+                self.members.try_until(&self.wrap(request), deadline).await
+            }
         }
     }
 
@@ -52,7 +65,13 @@ impl ClientInner {
         // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
         let _ends_wait = EndsWait(self);
-        let joined = self.combine(&self.queues.names, ((bucket.clone(), name.clone()), 0), send_names).await;
+        let joined = self
+            .combine(
+                &self.queues.names,
+                ((bucket.clone(), name.clone()), 0),
+                send_names,
+            )
+            .await;
         if let Joined::Done(result) = joined {
             return result;
         }
@@ -65,9 +84,12 @@ impl ClientInner {
         };
         match self.read(query).await? {
             QueryReply::Described(found) => Ok(*found),
-            QueryReply::Object { record, pool, file } => {
-                Ok(ResolvedObject { record, pool, file, attributes: None })
-            }
+            QueryReply::Object { record, pool, file } => Ok(ResolvedObject {
+                record,
+                pool,
+                file,
+                attributes: None,
+            }),
             _ => Err(unexpected()),
         }
     }
@@ -89,12 +111,21 @@ impl ClientInner {
         let _ends_wait = EndsWait(self);
         let joined = match with_parts {
             true => Joined::Single { _in_flight: None },
-            false => self.combine(&self.queues.versions, (wanted.clone(), 0), send_versions).await,
+            false => {
+                self.combine(&self.queues.versions, (wanted.clone(), 0), send_versions)
+                    .await
+            }
         };
         if let Joined::Done(result) = joined {
             return result;
         }
-        match self.read(Query::Inspect { versions: vec![wanted.clone()], with_parts }).await? {
+        match self
+            .read(Query::Inspect {
+                versions: vec![wanted.clone()],
+                with_parts,
+            })
+            .await?
+        {
             QueryReply::Inspected(mut found) => found.pop().ok_or_else(unexpected)?,
             _ => Err(unexpected()),
         }
@@ -102,7 +133,9 @@ impl ClientInner {
 
     async fn send_batch(&self, request: MetadataRequest) -> Result<Response, RpcError> {
         self.grants.receive(
-            self.members.call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2)).await?,
+            self.members
+                .call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2))
+                .await?,
         )
     }
 }
@@ -117,19 +150,26 @@ async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<Attempt>
     match store.send_batch(MetadataRequest::WriteBatch(writes)).await {
         Ok(Response::Written(results)) if results.len() == callers.len() => {
             for (caller, result) in callers.into_iter().zip(results) {
-                caller.reply(if is_final(&result) { Attempt::Final(result) } else { Attempt::Uncertain });
+                caller.reply(if is_final(&result) {
+                    Attempt::Final(result)
+                } else {
+                    Attempt::Uncertain
+                });
             }
         }
         // The batch was rejected before any item ran.
         Err(error) if matches!(error.code, ErrorCode::NotLeader | ErrorCode::Unsupported) => {}
-        _ => callers.into_iter().for_each(|caller| caller.reply(Attempt::Uncertain)),
+        _ => callers
+            .into_iter()
+            .for_each(|caller| caller.reply(Attempt::Uncertain)),
     }
 }
 
 async fn send_names(store: Arc<ClientInner>, calls: Vec<(Name, Caller<Resolved>)>) {
     let (names, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     let started = Instant::now();
-    let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await else {
+    let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await
+    else {
         return;
     };
     reply_to_lookups(
@@ -147,9 +187,16 @@ async fn send_versions(
 ) {
     let (versions, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     let started = Instant::now();
-    let request =
-        MetadataRequest::Read { linearizable: true, query: Query::Inspect { versions, with_parts: false } };
-    let Ok(Response::Read(QueryReply::Inspected(results))) = store.send_batch(request).await else { return };
+    let request = MetadataRequest::Read {
+        linearizable: true,
+        query: Query::Inspect {
+            versions,
+            with_parts: false,
+        },
+    };
+    let Ok(Response::Read(QueryReply::Inspected(results))) = store.send_batch(request).await else {
+        return;
+    };
     reply_to_lookups(
         &store,
         &store.queues.versions,
@@ -168,14 +215,24 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     lookups: Vec<Lookup<T>>,
     object: fn(&T) -> Option<&ResolvedObject>,
 ) {
-    let objects = lookups.iter().filter_map(|(_, result)| object(result.as_ref().ok()?));
+    let objects = lookups
+        .iter()
+        .filter_map(|(_, result)| object(result.as_ref().ok()?));
     let small = objects.filter(|found| (1..=MAX_PIECE_BYTES as u64).contains(&found.record.size));
-    store.queues.expect_after_names(queue, lookups.len(), small.count(), started.elapsed());
+    store
+        .queues
+        .expect_after_names(queue, lookups.len(), small.count(), started.elapsed());
     // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();
     for (caller, result) in lookups {
-        if is_final(&result) && !result.as_ref().ok().and_then(object).is_some_and(is_truncated) {
+        if is_final(&result)
+            && !result
+                .as_ref()
+                .ok()
+                .and_then(object)
+                .is_some_and(is_truncated)
+        {
             caller.reply(result);
         }
     }

@@ -24,7 +24,11 @@ const PROBE_RETRY: Duration = Duration::from_secs(2);
 
 impl ClientInner {
     /// Adds a call of `bytes` bytes to a queue whose batches `send` sends, unless the call should run alone.
-    async fn combine<I: Send + 'static, O: Send + 'static, F: Future<Output = ()> + Send + 'static>(
+    async fn combine<
+        I: Send + 'static,
+        O: Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    >(
         self: &Arc<Self>,
         queue: &Arc<Combiner<I, O>>,
         (item, bytes): (I, usize),
@@ -38,7 +42,12 @@ impl ClientInner {
             Box::new(move |calls| {
                 Box::pin(async move {
                     if store.accepts_batches().await {
-                        store.queues.progress.clone().track(send(store, calls)).await;
+                        store
+                            .queues
+                            .progress
+                            .clone()
+                            .track(send(store, calls))
+                            .await;
                     }
                 })
             })
@@ -55,8 +64,17 @@ impl ClientInner {
         let probe = MetadataRequest::Resolve(Vec::new()).into();
         let answer = self.members.open(&self.wrap(&probe), PROBE_TIMEOUT).await;
         // An older release cannot decode the request, and answers `BadRequest`.
-        let inconclusive = answer.as_ref().is_err_and(|error| error.code.is_transient());
-        self.queues.set_accepted(answer.is_ok(), if inconclusive { PROBE_RETRY } else { PROBE_EVERY });
+        let inconclusive = answer
+            .as_ref()
+            .is_err_and(|error| error.code.is_transient());
+        self.queues.set_accepted(
+            answer.is_ok(),
+            if inconclusive {
+                PROBE_RETRY
+            } else {
+                PROBE_EVERY
+            },
+        );
         answer.is_ok()
     }
 }

@@ -37,15 +37,30 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
     let topology = store.map.topology();
     let mut placed = Vec::with_capacity(calls.len());
     for (put, caller) in calls {
-        let Some((_, row)) = topology.row_of(put.pool, &put.chunk) else { continue };
+        let Some((_, row)) = topology.row_of(put.pool, &put.chunk) else {
+            continue;
+        };
         let mut slots = store.nearest_first(store.map.slots(&topology, row)).await;
         slots.retain(|slot| !slot.silent);
-        placed.push(Placed { put, caller, row_version: row.version, slots });
+        placed.push(Placed {
+            put,
+            caller,
+            row_version: row.version,
+            slots,
+        });
     }
     // A chunk that waits for every slot must not hold up those that need only a quorum.
-    let (all, quorum) = placed.into_iter().partition(|chunk| chunk.put.ack == Ack::All);
+    let (all, quorum) = placed
+        .into_iter()
+        .partition(|chunk| chunk.put.ack == Ack::All);
     let groups = [all, quorum].map(|chunks| by_primary(&store.endpoint, chunks));
-    join_all(groups.into_iter().flatten().map(|group| send_group(&store, group))).await;
+    join_all(
+        groups
+            .into_iter()
+            .flatten()
+            .map(|group| send_group(&store, group)),
+    )
+    .await;
 }
 
 /// Splits chunks into few groups, each with a node that has a slot for all its chunks. That slot is moved to the
@@ -58,15 +73,26 @@ fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
             .flat_map(|chunk| &chunk.slots)
             .for_each(|s| *counts.entry(&s.target.node).or_default() += 1);
         // Choose among the slots of one chunk, whose order depends on its hash. That spreads ties over the nodes.
-        let candidates = rest.iter().map(|chunk| &chunk.slots).find(|slots| !slots.is_empty());
+        let candidates = rest
+            .iter()
+            .map(|chunk| &chunk.slots)
+            .find(|slots| !slots.is_empty());
         let best = candidates.and_then(|slots| {
             let remoteness = endpoint.remoteness(slots.iter().map(|slot| &slot.target));
             std::iter::zip(slots, remoteness)
                 .max_by_key(|(s, far)| (!s.slow, far.is_zero(), counts[&s.target.node]))
         });
-        let Some(node) = best.map(|(slot, _)| slot.target.node.clone()) else { return groups };
-        rest.iter_mut().for_each(|chunk| chunk.slots.sort_by_key(|slot| slot.target.node != node));
-        let is_there = |chunk: &mut Placed| chunk.slots.first().is_some_and(|slot| slot.target.node == node);
+        let Some(node) = best.map(|(slot, _)| slot.target.node.clone()) else {
+            return groups;
+        };
+        rest.iter_mut()
+            .for_each(|chunk| chunk.slots.sort_by_key(|slot| slot.target.node != node));
+        let is_there = |chunk: &mut Placed| {
+            chunk
+                .slots
+                .first()
+                .is_some_and(|slot| slot.target.node == node)
+        };
         groups.push(rest.extract_if(.., is_there).collect());
     }
 }
@@ -82,8 +108,12 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
             store.map.avoid(slot, error.code);
         }
     };
-    let results = answer.inspect_err(|error| avoid(&group[0].slots[0], error)).unwrap_or_default();
-    store.queues.expect_after_puts(results.iter().flatten().count(), started.elapsed());
+    let results = answer
+        .inspect_err(|error| avoid(&group[0].slots[0], error))
+        .unwrap_or_default();
+    store
+        .queues
+        .expect_after_puts(results.iter().flatten().count(), started.elapsed());
     for (chunk, result) in group.into_iter().zip(results) {
         let Ok(outcome) = result else { continue };
         for failure in &outcome.failures {
@@ -93,12 +123,23 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
                 .filter(|slot| slot.slot == failure.slot)
                 .for_each(|slot| avoid(slot, &failure.error));
         }
-        chunk.caller.reply(Stored { row_version: chunk.row_version, outcome });
+        chunk.caller.reply(Stored {
+            row_version: chunk.row_version,
+            outcome,
+        });
     }
 }
 
-async fn call(store: &ClientInner, group: &[Placed]) -> Result<Vec<Result<PutOutcome, RpcError>>, RpcError> {
-    let request = |Placed { put, row_version, slots, .. }: &Placed| PutRequest {
+async fn call(
+    store: &ClientInner,
+    group: &[Placed],
+) -> Result<Vec<Result<PutOutcome, RpcError>>, RpcError> {
+    let request = |Placed {
+                       put,
+                       row_version,
+                       slots,
+                       ..
+                   }: &Placed| PutRequest {
         upload: put.upload,
         pool: put.pool,
         chunk: put.chunk,
@@ -110,7 +151,10 @@ async fn call(store: &ClientInner, group: &[Placed]) -> Result<Vec<Result<PutOut
         shard: None,
     };
     let request = DataRequest::PutBatch(group.iter().map(request).collect()).into();
-    let mut call = store.endpoint.open(&group[0].slots[0].target, &request, PUT_TIMEOUT).await?;
+    let mut call = store
+        .endpoint
+        .open(&group[0].slots[0].target, &request, PUT_TIMEOUT)
+        .await?;
     for chunk in group {
         // A node that rejects the batch stops reading, and its response has the reason.
         if call.write(chunk.put.bytes.clone()).await.is_err() {

@@ -45,30 +45,63 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
     let topology = store.map.topology();
     let places = |read: &SmallRead| {
         let (_, row) = topology.row_of(read.pool, &read.chunk)?;
-        let first = topology.pools.get(&read.pool)?.pool.scheme.first_slot(&read.chunk);
+        let first = topology
+            .pools
+            .get(&read.pool)?
+            .pool
+            .scheme
+            .first_slot(&read.chunk);
         Some(store.map.places(&topology, row, first))
     };
     let mut groups: BTreeMap<NodeName, Vec<Placed>> = BTreeMap::new();
     for (read, caller) in calls {
         let slots = store.nearest_first(places(&read).unwrap_or_default()).await;
         if let Some(slot) = slots.into_iter().find(|slot| !slot.silent) {
-            groups.entry(slot.target.node.clone()).or_default().push(Placed { read, caller, slot });
+            groups
+                .entry(slot.target.node.clone())
+                .or_default()
+                .push(Placed { read, caller, slot });
         }
     }
     // The single reads that follow a failure decide whether the node is down, slow or corrupt.
-    join_all(groups.into_values().map(|group| progress::timeout(TIMEOUT, read_group(&store, group)))).await;
+    join_all(
+        groups
+            .into_values()
+            .map(|group| progress::timeout(TIMEOUT, read_group(&store, group))),
+    )
+    .await;
 }
 
 /// Reads chunks from one node, and passes on those that arrive intact.
 async fn read_group(store: &ClientInner, group: Vec<Placed>) -> Result<(), RpcError> {
     let request = |Placed { read, slot, .. }: &Placed| {
-        let &SmallRead { pool, chunk, length, .. } = read;
-        ReadRequest { pool, chunk, disk: Some(slot.disk), slot: None, offset: 0, length }
+        let &SmallRead {
+            pool,
+            chunk,
+            length,
+            ..
+        } = read;
+        ReadRequest {
+            pool,
+            chunk,
+            disk: Some(slot.disk),
+            slot: None,
+            offset: 0,
+            length,
+        }
     };
     let passes = group.iter().filter_map(|placed| placed.read.pass);
-    let request = showing(passes, DataRequest::ReadBatch(group.iter().map(request).collect()));
-    let mut reply = store.endpoint.ask(&group[0].slot.target, &request, STALL_TIMEOUT).await?;
-    let Response::ReadBatch(lengths) = reply.response else { return Err(unexpected()) };
+    let request = showing(
+        passes,
+        DataRequest::ReadBatch(group.iter().map(request).collect()),
+    );
+    let mut reply = store
+        .endpoint
+        .ask(&group[0].slot.target, &request, STALL_TIMEOUT)
+        .await?;
+    let Response::ReadBatch(lengths) = reply.response else {
+        return Err(unexpected());
+    };
     let stall = STALL_TIMEOUT + store.endpoint.allowance([&group[0].slot.target]);
     for (Placed { read, caller, .. }, length) in group.into_iter().zip(lengths) {
         let Ok(length) = length else { continue };
@@ -87,8 +120,12 @@ async fn read_piece(body: &mut Body, length: usize, stall: Duration) -> Result<V
     let mut bytes = Vec::with_capacity(length);
     while bytes.len() < length {
         let part = tokio::time::timeout(stall, body.next_of(length - bytes.len())).await;
-        let incomplete =
-            || RpcError::new(ErrorCode::Unreachable, "the response to a batch stalled or is truncated");
+        let incomplete = || {
+            RpcError::new(
+                ErrorCode::Unreachable,
+                "the response to a batch stalled or is truncated",
+            )
+        };
         bytes.extend_from_slice(&part.map_err(|_| incomplete())??.ok_or_else(incomplete)?);
     }
     Ok(bytes)

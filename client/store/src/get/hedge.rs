@@ -44,7 +44,14 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     pub(crate) fn copy(pool: PoolId, (chunk, origin): (ChunkId, Origin), length: u32) -> Self {
-        Self { pool, chunk, slot: None, length, digest: Some(chunk.0), origin }
+        Self {
+            pool,
+            chunk,
+            slot: None,
+            length,
+            digest: Some(chunk.0),
+            origin,
+        }
     }
 }
 
@@ -57,7 +64,15 @@ impl ClientInner {
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pass = self.pass(origin).await?;
-        match self.read_in_batch(SmallRead { pool, chunk, length, pass }).await {
+        match self
+            .read_in_batch(SmallRead {
+                pool,
+                chunk,
+                length,
+                pass,
+            })
+            .await
+        {
             Joined::Done(bytes) => Ok(vec![bytes]),
             _single @ Joined::Single { .. } => {
                 Box::pin(self.fetch_chunk(pool, (chunk, origin), length)).await
@@ -78,7 +93,12 @@ impl ClientInner {
         loop {
             let round = self.running.now();
             // Retrying cannot help a caller who gets no grant.
-            if let Some(error) = self.pass(origin).await.err().filter(|error| !error.code.is_transient()) {
+            if let Some(error) = self
+                .pass(origin)
+                .await
+                .err()
+                .filter(|error| !error.code.is_transient())
+            {
                 return Err(error);
             }
             if !self.map.topology().pools.contains_key(&pool) {
@@ -88,11 +108,14 @@ impl ClientInner {
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
             let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
             let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
-            let slots = self.nearest_first(self.map.places(&topology, row, scheme.first_slot(&chunk))).await;
+            let slots = self
+                .nearest_first(self.map.places(&topology, row, scheme.first_slot(&chunk)))
+                .await;
             let outcome = if scheme.is_striped() {
                 Box::pin(self.gather(slots, scheme, pool, (chunk, origin), length)).await
             } else {
-                self.race(slots, Wanted::copy(pool, (chunk, origin), length)).await
+                self.race(slots, Wanted::copy(pool, (chunk, origin), length))
+                    .await
             };
             let error = match outcome {
                 Ok(parts) => return Ok(parts),
@@ -100,7 +123,8 @@ impl ClientInner {
             };
             transferring += self.running.since(round).saturating_sub(CHUNK_DEADLINE / 2);
             if self.running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
-                let reason = format!("cannot read chunk {chunk} from its data nodes; last error: {error}");
+                let reason =
+                    format!("cannot read chunk {chunk} from its data nodes; last error: {error}");
                 return Err(RpcError::new(ErrorCode::Unavailable, reason)
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
@@ -117,12 +141,21 @@ impl ClientInner {
 
     /// Returns a pool that stores a chunk's file, if the file has moved out of `pool`.
     async fn moved_to(&self, origin: Origin, pool: PoolId) -> Option<PoolId> {
-        let pools = self.file_page(origin.file, u64::MAX).await.ok()?.record.pools;
+        let pools = self
+            .file_page(origin.file, u64::MAX)
+            .await
+            .ok()?
+            .record
+            .pools;
         let current = *pools.last().filter(|_| !pools.contains(&pool))?;
         self.need_pool(current).await.ok().map(|()| current)
     }
 
-    async fn race(self: &Arc<Self>, slots: Vec<SlotTarget>, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
+    async fn race(
+        self: &Arc<Self>,
+        slots: Vec<SlotTarget>,
+        wanted: Wanted,
+    ) -> Result<Vec<Bytes>, RpcError> {
         let mut waiting = slots.iter();
         let progress = Progress::default();
         let mut running = FuturesUnordered::new();
@@ -133,8 +166,11 @@ impl ClientInner {
             } else if running.is_empty() {
                 return Err(last);
             }
-            let hedge =
-                if waiting.len() == 0 { SLOT_TIMEOUT } else { self.hedge_delay(&slots, wanted.length) };
+            let hedge = if waiting.len() == 0 {
+                SLOT_TIMEOUT
+            } else {
+                self.hedge_delay(&slots, wanted.length)
+            };
             match progress.timeout(hedge, running.next()).await {
                 Ok(Some(Ok(parts))) => return Ok(parts),
                 Ok(Some(Err(error))) => last = error,
@@ -146,20 +182,30 @@ impl ClientInner {
     /// Returns how long reads may make no progress before another slot is read as well. Within a site, that is the
     /// 95th percentile of read latency. A second read from another site costs more and helps later.
     pub(super) fn hedge_delay(&self, slots: &[SlotTarget], bytes: u32) -> Duration {
-        match self.endpoint.allowance(slots.iter().map(|slot| &slot.target)) {
+        match self
+            .endpoint
+            .allowance(slots.iter().map(|slot| &slot.target))
+        {
             Duration::ZERO => self.map.hedge_delay(bytes),
             allowance => MAX_HEDGE_DELAY + allowance,
         }
     }
 
     /// Reads a piece from one slot and records the latency. Verifies the piece if its digest is known.
-    pub(crate) async fn read_slot(&self, slot: &SlotTarget, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
-        let reading = Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
+    pub(crate) async fn read_slot(
+        &self,
+        slot: &SlotTarget,
+        wanted: Wanted,
+    ) -> Result<Vec<Bytes>, RpcError> {
+        let reading =
+            Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
         // Within a site, the wait for the window could exceed the hedge delay.
         if self.endpoint.allowance([&slot.target]).is_zero() {
             return reading.await;
         }
-        self.downloads.run(&slot.target, wanted.length.into(), reading).await
+        self.downloads
+            .run(&slot.target, wanted.length.into(), reading)
+            .await
     }
 
     async fn read_timed(
@@ -182,15 +228,21 @@ impl ClientInner {
         // A read that failed with an error says nothing about the disk's speed.
         timing.ended = Some(matches!(outcome, Ok(Ok(_)) | Err(_)) && !stopped);
         drop(timing);
-        let late =
-            |_| RpcError::new(ErrorCode::Timeout, format!("reading from {} timed out", slot.target.node));
+        let late = |_| {
+            RpcError::new(
+                ErrorCode::Timeout,
+                format!("reading from {} timed out", slot.target.node),
+            )
+        };
         let outcome = outcome.map_err(late).and_then(|o| o);
         if let Err(error) = &outcome {
             match error.code {
                 ErrorCode::NotFound if slot.moving => {}
                 // Ask the node to check the piece and report any damage. This call does not wait for the
                 // result.
-                ErrorCode::HashMismatch | ErrorCode::NotFound => self.request_piece_check(slot, &wanted),
+                ErrorCode::HashMismatch | ErrorCode::NotFound => {
+                    self.request_piece_check(slot, &wanted)
+                }
                 _ if stopped => {}
                 // The grant needs renewing, which is not the node's fault.
                 ErrorCode::Denied if pass.is_some() => {}
@@ -202,9 +254,24 @@ impl ClientInner {
 
     pub(crate) fn request_piece_check(&self, slot: &SlotTarget, wanted: &Wanted) {
         let (endpoint, target) = (self.endpoint.clone(), slot.target.clone());
-        let &Wanted { pool, chunk, slot: number, digest, .. } = wanted;
-        let check = CheckRequest { pool, chunk, disk: Some(slot.disk), slot: number, digest };
-        let check = showing(self.grants.cached(wanted.origin), DataRequest::CheckPiece(check));
+        let &Wanted {
+            pool,
+            chunk,
+            slot: number,
+            digest,
+            ..
+        } = wanted;
+        let check = CheckRequest {
+            pool,
+            chunk,
+            disk: Some(slot.disk),
+            slot: number,
+            digest,
+        };
+        let check = showing(
+            self.grants.cached(wanted.origin),
+            DataRequest::CheckPiece(check),
+        );
         tokio::spawn(async move {
             let _ = endpoint.call(&target, &check, SLOT_TIMEOUT).await;
         });
@@ -216,11 +283,28 @@ impl ClientInner {
         wanted: &Wanted,
         pass: Option<Pass>,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let &Wanted { pool, chunk, slot: number, length, digest, .. } = wanted;
+        let &Wanted {
+            pool,
+            chunk,
+            slot: number,
+            length,
+            digest,
+            ..
+        } = wanted;
         let disk = Some(slot.disk);
-        let read = ReadRequest { pool, chunk, disk, slot: number, offset: 0, length: u32::MAX };
+        let read = ReadRequest {
+            pool,
+            chunk,
+            disk,
+            slot: number,
+            offset: 0,
+            length: u32::MAX,
+        };
         let read = showing(pass, DataRequest::ReadPiece(read));
-        let call = self.endpoint.open(&slot.target, &read, SLOT_TIMEOUT).await?;
+        let call = self
+            .endpoint
+            .open(&slot.target, &read, SLOT_TIMEOUT)
+            .await?;
         let mut reply = call.finish().await?;
         let mut hasher = PartHasher::default();
         let parts = collect(&mut reply.body, length as usize, |part| {
@@ -237,7 +321,10 @@ impl ClientInner {
             node = %slot.target.node, %chunk,
             "received data that fails its hash check; trying another node"
         );
-        let reason = format!("{} sent data that does not match the hash of chunk {chunk}", slot.target.node);
+        let reason = format!(
+            "{} sent data that does not match the hash of chunk {chunk}",
+            slot.target.node
+        );
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 }
@@ -258,7 +345,10 @@ impl Drop for Timing<'_> {
         match self.ended {
             Some(true) => self.store.map.record_read(self.disk, self.bytes, took),
             Some(false) => {}
-            None => self.store.map.record_cancelled_read(self.disk, self.bytes, took),
+            None => self
+                .store
+                .map
+                .record_cancelled_read(self.disk, self.bytes, took),
         }
     }
 }

@@ -118,7 +118,11 @@ impl Client {
     /// }
     /// # Ok(()) }
     /// ```
-    pub async fn get(&self, source: &Source, range: Option<Range<u64>>) -> Result<Download, ClientError> {
+    pub async fn get(
+        &self,
+        source: &Source,
+        range: Option<Range<u64>>,
+    ) -> Result<Download, ClientError> {
         let (page, pool, keys) = self.first_page_with_keys(source).await?;
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
         Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, keys)
@@ -152,7 +156,12 @@ impl Client {
         keys: SealKeys,
     ) -> Result<Download, ClientError> {
         let (manifest, pool) = self.manifest(&Source::File(file)).await?;
-        Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, Some(keys))
+        Download::new(
+            self.inner.clone(),
+            (Arc::new(manifest), pool),
+            range,
+            Some(keys),
+        )
     }
 
     async fn first_page_with_keys(
@@ -174,7 +183,11 @@ impl Client {
     pub async fn read(&self, source: &Source, max_bytes: u64) -> Result<Vec<u8>, ClientError> {
         let (page, pool, keys) = self.first_page_with_keys(source).await?;
         let mut bytes = Vec::new();
-        if keys.as_ref().map_or(Ok(page.record.size), |_| content_size(page.record.size))? > max_bytes {
+        if keys
+            .as_ref()
+            .map_or(Ok(page.record.size), |_| content_size(page.record.size))?
+            > max_bytes
+        {
             return Err(RpcError::new(
                 ErrorCode::OutOfBounds,
                 format!("the file has more than {max_bytes} bytes"),
@@ -204,8 +217,9 @@ impl Client {
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
             Source::Object(bucket, name) => {
-                let ResolvedObject { record, pool, file, .. } =
-                    self.inner.resolve(bucket, name, false).await?;
+                let ResolvedObject {
+                    record, pool, file, ..
+                } = self.inner.resolve(bucket, name, false).await?;
                 if record.file != file.id {
                     return Err(unexpected().into());
                 }
@@ -234,7 +248,12 @@ impl Client {
         page: FilePage,
         pool: Option<PoolId>,
     ) -> Result<(Manifest, PoolId), ClientError> {
-        let FilePage { id, record, mut chunks, .. } = page;
+        let FilePage {
+            id,
+            record,
+            mut chunks,
+            ..
+        } = page;
         let count = record.chunk_count();
         while (chunks.len() as u64) < count {
             let next = self.inner.file_page(id, chunks.len() as u64).await?;
@@ -247,7 +266,12 @@ impl Client {
             }
             chunks.extend(next.chunks);
         }
-        let FileRecord { size, chunk_size, pools, .. } = record;
+        let FileRecord {
+            size,
+            chunk_size,
+            pools,
+            ..
+        } = record;
         let manifest = Manifest::verified(id, size, chunk_size, chunks)?;
         let pool = pool.or(pools.first().copied());
         let pool = pool.ok_or_else(|| RpcError::internal("the file's record lists no pool"))?;
@@ -279,7 +303,9 @@ impl ClientInner {
 
 /// Clamps a range to the file's size, or rejects it, following HTTP (RFC 9110, section 14.1.2).
 fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcError> {
-    let Some(range) = range else { return Ok(0..size) };
+    let Some(range) = range else {
+        return Ok(0..size);
+    };
     if range.start < range.end.min(size) {
         return Ok(range.start..range.end.min(size));
     }
@@ -301,7 +327,10 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
     let cut = |number: u64| {
         let start = range.start.saturating_sub(number * size) as usize;
         let end = (range.end - number * size).min(size) as usize;
-        ChunkSlice { number: number as usize, within: start..end }
+        ChunkSlice {
+            number: number as usize,
+            within: start..end,
+        }
     };
     (first..=last).map(cut).collect()
 }
@@ -313,11 +342,18 @@ impl Download {
         range: Option<Range<u64>>,
         keys: Option<SealKeys>,
     ) -> Result<Self, ClientError> {
-        let size = keys.as_ref().map_or(Ok(manifest.size()), |_| content_size(manifest.size()))?;
+        let size = keys
+            .as_ref()
+            .map_or(Ok(manifest.size()), |_| content_size(manifest.size()))?;
         let range = check_range(range, size)?;
         let length = range.end - range.start;
         let sealed = keys.map(|keys| (keys.clone(), keys.opener(size, range.clone())));
-        let waiting = cuts(&manifest, sealed.as_ref().map_or(range, |(_, opener)| opener.stored_range()));
+        let waiting = cuts(
+            &manifest,
+            sealed
+                .as_ref()
+                .map_or(range, |(_, opener)| opener.stored_range()),
+        );
         Ok(Self {
             store,
             manifest,
@@ -339,7 +375,12 @@ impl Download {
     ///
     /// `RangeOutOfBounds`, as for [`Client::get`].
     pub fn range(&self, range: Range<u64>) -> Result<Self, ClientError> {
-        Self::new(self.store.clone(), (self.manifest.clone(), self.pool), Some(range), self.keys().cloned())
+        Self::new(
+            self.store.clone(),
+            (self.manifest.clone(), self.pool),
+            Some(range),
+            self.keys().cloned(),
+        )
     }
 
     /// Returns the size of the whole content. That of a sealed object is less than its manifest's.
@@ -358,7 +399,9 @@ impl Download {
     ///
     /// As [`Download::next`].
     pub async fn sealing_key(&self) -> Result<Option<SealKeys>, ClientError> {
-        let Some(keys) = self.keys().filter(|keys| keys.count() > 1) else { return Ok(self.keys().cloned()) };
+        let Some(keys) = self.keys().filter(|keys| keys.count() > 1) else {
+            return Ok(self.keys().cloned());
+        };
         Ok(Some(keys.only(&self.key_id().await?)?))
     }
 
@@ -366,8 +409,15 @@ impl Download {
     pub(crate) async fn key_id(&self) -> Result<[u8; ID_BYTES], ClientError> {
         let mut id = [0; ID_BYTES];
         let range = (self.manifest.size() > 0).then_some(0..ID_BYTES as u64);
-        let start = Self::new(self.store.clone(), (self.manifest.clone(), self.pool), range, None)?;
-        start.copy_to(&mut std::io::Cursor::new(&mut id[..]), None).await?;
+        let start = Self::new(
+            self.store.clone(),
+            (self.manifest.clone(), self.pool),
+            range,
+            None,
+        )?;
+        start
+            .copy_to(&mut std::io::Cursor::new(&mut id[..]), None)
+            .await?;
         Ok(id)
     }
 
@@ -423,9 +473,16 @@ impl Download {
     async fn fetch_next(&mut self) -> bool {
         self.start_more();
         // The fetch leaves the queue only when it is complete, in case this future is dropped.
-        let Some((within, task)) = self.running.front_mut() else { return false };
+        let Some((within, task)) = self.running.front_mut() else {
+            return false;
+        };
         let within = within.clone();
-        let fetched = self.fetching.share(task).await.map_err(RpcError::internal).flatten();
+        let fetched = self
+            .fetching
+            .share(task)
+            .await
+            .map_err(RpcError::internal)
+            .flatten();
         self.running.pop_front();
         match fetched {
             Ok(parts) => {
@@ -448,7 +505,10 @@ impl Download {
         writer: &mut W,
         progress: Option<Progress>,
     ) -> Result<u64, ClientError> {
-        let failed = |source| ClientError::Local { what: "writing the output", source };
+        let failed = |source| ClientError::Local {
+            what: "writing the output",
+            source,
+        };
         let mut written = 0;
         while let Some(part) = self.next().await? {
             writer.write_all(&part).await.map_err(failed)?;
@@ -464,7 +524,9 @@ impl Download {
     fn start_more(&mut self) {
         let window = (WINDOW_BYTES / self.manifest.chunk_size() as usize).clamp(2, WINDOW_CHUNKS);
         while self.running.len() < window {
-            let Some(cut) = self.waiting.pop_front() else { return };
+            let Some(cut) = self.waiting.pop_front() else {
+                return;
+            };
             let (store, pool) = (self.store.clone(), self.pool);
             let chunk = Origin::chunk(&self.manifest, cut.number);
             let length = self.manifest.chunk_length(cut.number);
@@ -511,13 +573,19 @@ mod tests {
     }
 
     fn plan(size: u64, range: Range<u64>) -> Vec<(usize, Range<usize>)> {
-        cuts(&manifest(size), range).into_iter().map(|c| (c.number, c.within)).collect()
+        cuts(&manifest(size), range)
+            .into_iter()
+            .map(|c| (c.number, c.within))
+            .collect()
     }
 
     #[test]
     fn a_range_becomes_cuts_of_chunks() {
         assert_eq!(plan(200_000, 0..200_000).len(), 4);
-        assert_eq!(plan(200_000, 65_535..65_537), [(0, 65_535..65_536), (1, 0..1)]);
+        assert_eq!(
+            plan(200_000, 65_535..65_537),
+            [(0, 65_535..65_536), (1, 0..1)]
+        );
         assert_eq!(plan(200_000, 70_000..70_010), [(1, 4464..4474)]);
         assert_eq!(plan(200_000, 196_608..200_000), [(3, 0..3392)]);
         assert_eq!(plan(0, 0..0), []);
@@ -527,9 +595,16 @@ mod tests {
     fn ranges_outside_the_file_are_refused() {
         assert_eq!(check_range(None, 0).unwrap(), 0..0);
         assert_eq!(check_range(Some(0..10), 10).unwrap(), 0..10);
-        assert_eq!(check_range(Some(4..u64::MAX), 10).unwrap(), 4..10, "it ends where the file does");
+        assert_eq!(
+            check_range(Some(4..u64::MAX), 10).unwrap(),
+            4..10,
+            "it ends where the file does"
+        );
         for bad in [10..11, 5..5, 0..0] {
-            assert_eq!(check_range(Some(bad), 10).unwrap_err().code, ErrorCode::RangeOutOfBounds);
+            assert_eq!(
+                check_range(Some(bad), 10).unwrap_err().code,
+                ErrorCode::RangeOutOfBounds
+            );
         }
     }
 
@@ -538,8 +613,10 @@ mod tests {
         let whole: Vec<u8> = (0..100).collect();
         let parts: Vec<Bytes> = whole.chunks(7).map(Bytes::copy_from_slice).collect();
         for (start, end) in [(0, 100), (0, 1), (6, 8), (7, 14), (99, 100), (20, 80)] {
-            let clipped: Vec<u8> =
-                clip(parts.clone(), start..end).into_iter().flat_map(|b| b.to_vec()).collect();
+            let clipped: Vec<u8> = clip(parts.clone(), start..end)
+                .into_iter()
+                .flat_map(|b| b.to_vec())
+                .collect();
             assert_eq!(clipped, whole[start..end]);
         }
     }

@@ -34,16 +34,29 @@ impl Client {
         writer: &mut W,
         progress: Option<Progress>,
     ) -> Result<(), ClientError> {
-        let failed = |source| ClientError::Local { what: "writing the output", source };
+        let failed = |source| ClientError::Local {
+            what: "writing the output",
+            source,
+        };
         self.inner.refresh().await?;
         let mut written = 0;
         for (number, chunk) in manifest.chunks().iter().enumerate() {
             let mut pass = None;
             if self.inner.grants.applies {
-                let query = Query::Salvage { file: manifest.id(), chunks: vec![*chunk] };
-                pass = self.inner.request_grant(query).await?.and_then(|grant| grant.pass(0));
+                let query = Query::Salvage {
+                    file: manifest.id(),
+                    chunks: vec![*chunk],
+                };
+                pass = self
+                    .inner
+                    .request_grant(query)
+                    .await?
+                    .and_then(|grant| grant.pass(0));
             }
-            let (chunk, length) = (Origin::chunk(manifest, number), manifest.chunk_length(number));
+            let (chunk, length) = (
+                Origin::chunk(manifest, number),
+                manifest.chunk_length(number),
+            );
             for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part).await.map_err(failed)?;
                 written += part.len() as u64;
@@ -79,7 +92,10 @@ impl ClientInner {
                 }
             }
         }
-        Err(RpcError::new(ErrorCode::Unavailable, format!("no reachable data node can supply chunk {chunk}")))
+        Err(RpcError::new(
+            ErrorCode::Unavailable,
+            format!("no reachable data node can supply chunk {chunk}"),
+        ))
     }
 
     async fn find_piece(
@@ -107,13 +123,26 @@ impl ClientInner {
     ) -> Option<Vec<Bytes>> {
         let mut pieces = Vec::new();
         for slot in 0..scheme.width() as u8 {
-            let wanted =
-                Wanted { slot: Some(slot), length: scheme.piece_length(length), digest: None, ..whole };
-            let holders: Vec<SlotTarget> =
-                places.iter().filter(|place| place.slot == slot).cloned().collect();
-            pieces.push(self.find_piece(&holders, wanted, pass).await.map(|parts| parts.concat()));
+            let wanted = Wanted {
+                slot: Some(slot),
+                length: scheme.piece_length(length),
+                digest: None,
+                ..whole
+            };
+            let holders: Vec<SlotTarget> = places
+                .iter()
+                .filter(|place| place.slot == slot)
+                .cloned()
+                .collect();
+            pieces.push(
+                self.find_piece(&holders, wanted, pass)
+                    .await
+                    .map(|parts| parts.concat()),
+            );
         }
-        tokio::task::spawn_blocking(move || join_verified(scheme, &pieces, chunk, length)).await.ok()?
+        tokio::task::spawn_blocking(move || join_verified(scheme, &pieces, chunk, length))
+            .await
+            .ok()?
     }
 }
 
@@ -135,11 +164,23 @@ fn join_verified(
 
 /// Lists every slot on every disk.
 fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
-    let slots = if scheme.is_striped() { scheme.width() as u8 } else { 1 };
+    let slots = if scheme.is_striped() {
+        scheme.width() as u8
+    } else {
+        1
+    };
     let place = |(slot, disk): (u8, DiskId)| {
         let node = topology.node_of(disk).filter(|_| topology.trusts(disk))?;
         let target = Target::data(&node.name, &node.address);
-        Some(SlotTarget { slot, disk, target, silent: false, slow: false, moving: true, is_filling: false })
+        Some(SlotTarget {
+            slot,
+            disk,
+            target,
+            silent: false,
+            slow: false,
+            moving: true,
+            is_filling: false,
+        })
     };
     topology
         .disks
@@ -156,7 +197,10 @@ mod tests {
     #[test]
     fn stripe_is_joined_despite_one_missing_and_one_wrong_piece() {
         let (scheme, bytes): (Scheme, Vec<u8>) = ("rs:4+2".parse().unwrap(), (0..=200).collect());
-        let cut = Stripe::new(scheme).unwrap().cut(&[Bytes::from(bytes.clone())]).unwrap();
+        let cut = Stripe::new(scheme)
+            .unwrap()
+            .cut(&[Bytes::from(bytes.clone())])
+            .unwrap();
         let mut pieces: Vec<_> = cut.iter().map(|piece| Some(piece.to_vec())).collect();
         (pieces[0], pieces[2]) = (None, pieces[3].clone());
         let join = |pieces: &[_]| join_verified(scheme, pieces, ChunkId::of(&bytes), 201);

@@ -94,11 +94,14 @@ impl ShardRead {
     /// Reconstructs the chunk from the received shards and verifies its hash.
     async fn computed(&self) -> Result<Vec<Bytes>, RpcError> {
         let (scheme, chunk, length) = (self.scheme, self.chunk, self.length);
-        let pieces: Vec<Option<Vec<u8>>> =
-            self.pieces.iter().map(|p| p.as_ref().map(|parts| parts.concat())).collect();
+        let pieces: Vec<Option<Vec<u8>>> = self
+            .pieces
+            .iter()
+            .map(|p| p.as_ref().map(|parts| parts.concat()))
+            .collect();
         let computing = move || {
-            let stripe =
-                Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
+            let stripe = Stripe::new(scheme)
+                .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
             let parts = stripe.join(pieces, length).map_err(RpcError::internal)?;
             let mut hasher = PartHasher::default();
             parts.iter().for_each(|part| {
@@ -113,7 +116,9 @@ impl ShardRead {
             );
             Err(RpcError::new(ErrorCode::Corrupt, reason))
         };
-        tokio::task::spawn_blocking(computing).await.map_err(RpcError::internal)?
+        tokio::task::spawn_blocking(computing)
+            .await
+            .map_err(RpcError::internal)?
     }
 }
 
@@ -130,8 +135,17 @@ impl ClientInner {
     ) -> Result<Vec<Bytes>, RpcError> {
         let pieces = vec![None; scheme.width()];
         let (from, digests) = (vec![None; scheme.width()], None);
-        let mut gathering =
-            ShardRead { scheme, pool, chunk, origin, length, pieces, from, digests, doubted: false };
+        let mut gathering = ShardRead {
+            scheme,
+            pool,
+            chunk,
+            origin,
+            length,
+            pieces,
+            from,
+            digests,
+            doubted: false,
+        };
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
         let progress = Progress::default();
@@ -147,16 +161,21 @@ impl ClientInner {
             while gathering.had() + running.len() < scheme.needed() + late
                 && let Some(slot) = waiting.next()
             {
-                let (store, slot, wanted) = (self.clone(), slot.clone(), gathering.wanted(slot.slot));
-                let reading = async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
+                let (store, slot, wanted) =
+                    (self.clone(), slot.clone(), gathering.wanted(slot.slot));
+                let reading =
+                    async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
                 running.spawn(inherit(progress.track(reading)).in_current_span());
             }
             if running.is_empty() {
                 return Err(last);
             }
             let piece_length = scheme.piece_length(length);
-            let hedge =
-                if waiting.len() == 0 { SLOT_TIMEOUT } else { self.hedge_delay(&slots, piece_length) };
+            let hedge = if waiting.len() == 0 {
+                SLOT_TIMEOUT
+            } else {
+                self.hedge_delay(&slots, piece_length)
+            };
             match progress.timeout(hedge, running.join_next()).await {
                 Ok(Some(Ok((slot, disk, Ok(parts))))) => {
                     gathering.pieces[usize::from(slot)] = Some(parts);
@@ -191,13 +210,26 @@ impl ClientInner {
                 "a shard does not match its digest; fetching another shard"
             );
             let from = gathering.from.get(usize::from(slot)).copied().flatten();
-            if let Some(target) = slots.iter().find(|s| s.slot == slot && Some(s.disk) == from) {
-                let digest = digests.get(usize::from(slot)).copied().filter(|d| *d != UNKNOWN_DIGEST);
-                self.request_piece_check(target, &Wanted { digest, ..gathering.wanted(slot) });
+            if let Some(target) = slots
+                .iter()
+                .find(|s| s.slot == slot && Some(s.disk) == from)
+            {
+                let digest = digests
+                    .get(usize::from(slot))
+                    .copied()
+                    .filter(|d| *d != UNKNOWN_DIGEST);
+                self.request_piece_check(
+                    target,
+                    &Wanted {
+                        digest,
+                        ..gathering.wanted(slot)
+                    },
+                );
             }
         }
         let guessed = (0..digests.len()).any(|slot| {
-            digests[slot] == UNKNOWN_DIGEST && gathering.pieces.get(slot).is_some_and(Option::is_some)
+            digests[slot] == UNKNOWN_DIGEST
+                && gathering.pieces.get(slot).is_some_and(Option::is_some)
         });
         gathering.digests = Some(digests);
         if gathering.had() < gathering.scheme.needed() {
@@ -223,9 +255,12 @@ impl ClientInner {
             Err(error) if error.code == ErrorCode::NotFound => self.read(query).await?,
             reply => reply?,
         };
-        let QueryReply::Chunk(views) = reply else { return Err(unexpected()) };
+        let QueryReply::Chunk(views) = reply else {
+            return Err(unexpected());
+        };
         let view = views.into_iter().find(|v| v.pool == pool);
-        view.map(|v| v.digests).ok_or_else(|| RpcError::not_found(format!("chunk {chunk}")))
+        view.map(|v| v.digests)
+            .ok_or_else(|| RpcError::not_found(format!("chunk {chunk}")))
     }
 }
 
@@ -235,13 +270,32 @@ mod tests {
 
     fn gathering(chunk: &[u8]) -> (ShardRead, Vec<Bytes>) {
         let scheme: Scheme = "rs:4+2".parse().unwrap();
-        let pieces = Stripe::new(scheme).unwrap().cut(&[Bytes::copy_from_slice(chunk)]).unwrap();
+        let pieces = Stripe::new(scheme)
+            .unwrap()
+            .cut(&[Bytes::copy_from_slice(chunk)])
+            .unwrap();
         let (id, length) = (ChunkId::of(chunk), chunk.len() as u32);
         let empty = vec![None; 6];
         let (pool, digests, doubted) = (PoolId(1), None, false);
         let from = vec![None; scheme.width()];
-        let origin = Origin { file: wmall_proto::FileId([0; 32]), number: 0 };
-        (ShardRead { scheme, pool, chunk: id, origin, length, pieces: empty, from, digests, doubted }, pieces)
+        let origin = Origin {
+            file: wmall_proto::FileId([0; 32]),
+            number: 0,
+        };
+        (
+            ShardRead {
+                scheme,
+                pool,
+                chunk: id,
+                origin,
+                length,
+                pieces: empty,
+                from,
+                digests,
+                doubted,
+            },
+            pieces,
+        )
     }
 
     #[test]
@@ -261,7 +315,8 @@ mod tests {
     async fn a_wrong_piece_is_dropped_and_the_rest_makes_the_chunk() {
         let chunk: Vec<u8> = (0..=200).collect();
         let (mut gathering, pieces) = gathering(&chunk);
-        let digests: Vec<PieceDigest> = pieces.iter().map(|p| *blake3::hash(p).as_bytes()).collect();
+        let digests: Vec<PieceDigest> =
+            pieces.iter().map(|p| *blake3::hash(p).as_bytes()).collect();
         for slot in [0, 1, 3, 5] {
             gathering.pieces[slot] = Some(vec![pieces[slot].clone()]);
         }
@@ -270,6 +325,10 @@ mod tests {
         assert_eq!(gathering.computed().await.unwrap().concat(), chunk);
         gathering.pieces[5] = Some(vec![pieces[4].clone()]);
         let wrong = gathering.computed().await.unwrap_err();
-        assert_eq!(wrong.code, ErrorCode::Corrupt, "undetected, a wrong piece makes no wrong chunk");
+        assert_eq!(
+            wrong.code,
+            ErrorCode::Corrupt,
+            "undetected, a wrong piece makes no wrong chunk"
+        );
     }
 }

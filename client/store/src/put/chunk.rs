@@ -41,7 +41,12 @@ pub(super) struct Receipts {
 
 impl Receipts {
     /// Adds the receipts that have the expected digest. `digests` is empty for a replicated pool.
-    pub(super) fn add(&mut self, id: ChunkId, digests: &[PieceDigest], receipts: Vec<SignedReceipt>) {
+    pub(super) fn add(
+        &mut self,
+        id: ChunkId,
+        digests: &[PieceDigest],
+        receipts: Vec<SignedReceipt>,
+    ) {
         for signed in receipts {
             let (slot, digest) = (signed.receipt.slot, signed.receipt.digest);
             let right = digests.get(usize::from(slot)).unwrap_or(&id.0);
@@ -60,9 +65,20 @@ impl Receipts {
         }
     }
 
-    pub(super) fn into_commit(self, id: ChunkId, length: usize, digests: Vec<PieceDigest>) -> ChunkCommit {
+    pub(super) fn into_commit(
+        self,
+        id: ChunkId,
+        length: usize,
+        digests: Vec<PieceDigest>,
+    ) -> ChunkCommit {
         let receipts = self.slots.into_values().collect();
-        ChunkCommit { id, length: length as u32, row_version: self.row_version, digests, receipts }
+        ChunkCommit {
+            id,
+            length: length as u32,
+            row_version: self.row_version,
+            digests,
+            receipts,
+        }
     }
 }
 
@@ -74,14 +90,34 @@ impl ChunkPut {
     }
 
     /// Sends the only chunk of a small file. The first attempt may be part of a batch.
-    pub(super) async fn run_small(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
-        let Self { ref store, upload, pool, ack } = *self;
-        let stored =
-            match store.put_in_batch(SmallPut { upload, pool, ack, chunk: id, bytes: bytes.clone() }).await {
-                Joined::Done(stored) => stored,
-                _single @ Joined::Single { .. } => return Box::pin(self.run(id, bytes)).await,
-            };
-        let mut receipts = Receipts { row_version: stored.row_version, slots: BTreeMap::new() };
+    pub(super) async fn run_small(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+    ) -> Result<ChunkCommit, RpcError> {
+        let Self {
+            ref store,
+            upload,
+            pool,
+            ack,
+        } = *self;
+        let stored = match store
+            .put_in_batch(SmallPut {
+                upload,
+                pool,
+                ack,
+                chunk: id,
+                bytes: bytes.clone(),
+            })
+            .await
+        {
+            Joined::Done(stored) => stored,
+            _single @ Joined::Single { .. } => return Box::pin(self.run(id, bytes)).await,
+        };
+        let mut receipts = Receipts {
+            row_version: stored.row_version,
+            slots: BTreeMap::new(),
+        };
         receipts.add(id, &[], stored.outcome.receipts);
         if self.is_durable(id, &receipts) {
             return Ok(receipts.into_commit(id, bytes.len(), Vec::new()));
@@ -116,20 +152,32 @@ impl ChunkPut {
                 return Err(RpcError::not_found(format!("pool number {}", self.pool.0)));
             };
             if row.version != receipts.row_version {
-                receipts = Receipts { row_version: row.version, slots: BTreeMap::new() };
+                receipts = Receipts {
+                    row_version: row.version,
+                    slots: BTreeMap::new(),
+                };
                 refusals.clear();
             }
             let attempt = running.now();
-            let mut had = AttemptResults { receipts: &mut receipts, refusals: &mut refusals };
-            let error = match self.attempt(&topology, row, id, &bytes, &digests, &mut had).await {
-                Ok(()) if self.enough(&topology, row, &receipts.slots.keys().copied().collect()) => {
+            let mut had = AttemptResults {
+                receipts: &mut receipts,
+                refusals: &mut refusals,
+            };
+            let error = match self
+                .attempt(&topology, row, id, &bytes, &digests, &mut had)
+                .await
+            {
+                Ok(())
+                    if self.enough(&topology, row, &receipts.slots.keys().copied().collect()) =>
+                {
                     return Ok(receipts.into_commit(id, bytes.len(), digests));
                 }
                 Ok(()) => too_few(row, &receipts.slots),
                 Err(error) if is_retryable(error.code) => error,
                 Err(error) => return Err(error),
             };
-            let lacking = (0..row.slots.len() as u8).filter(|slot| !receipts.slots.contains_key(slot));
+            let lacking =
+                (0..row.slots.len() as u8).filter(|slot| !receipts.slots.contains_key(slot));
             if let Some(verdict) = refusals.verdict(lacking) {
                 return Err(verdict);
             }
@@ -137,7 +185,10 @@ impl ChunkPut {
             if running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
                 let reason = match running.stopped_since(attempt) {
                     Some(time) => {
-                        format!("this process was suspended for {} s during the upload", time.as_secs())
+                        format!(
+                            "this process was suspended for {} s during the upload",
+                            time.as_secs()
+                        )
                     }
                     None => error.to_string(),
                 };
@@ -160,9 +211,14 @@ impl ChunkPut {
     pub(super) fn digests(&self, bytes: &Bytes) -> Result<Vec<PieceDigest>, RpcError> {
         let topology = self.store.map.topology();
         let scheme = topology.pools.get(&self.pool).map(|t| t.pool.scheme);
-        let Some(scheme) = scheme.filter(|s| s.is_striped()) else { return Ok(Vec::new()) };
-        let stripe = Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
-        let cut = stripe.cut_and_hash(std::slice::from_ref(bytes)).map_err(RpcError::internal)?;
+        let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
+            return Ok(Vec::new());
+        };
+        let stripe = Stripe::new(scheme)
+            .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
+        let cut = stripe
+            .cut_and_hash(std::slice::from_ref(bytes))
+            .map_err(RpcError::internal)?;
         Ok(cut.into_iter().map(|(_, digest)| digest).collect())
     }
 
@@ -182,10 +238,16 @@ impl ChunkPut {
         let mut slots = self.store.nearest_first(slots).await;
         // Slots that have rejected the chunk are tried last.
         slots.sort_by_key(|s| refusals.has(s.slot));
-        let Some(primary) = slots.first().cloned() else { return Ok(()) };
+        let Some(primary) = slots.first().cloned() else {
+            return Ok(());
+        };
         // If the responsive slots are too few, include the unresponsive ones.
         let answer = slots.iter().filter(|s| !s.silent).map(|s| s.slot);
-        let few = !self.enough(topology, row, &answer.chain(receipts.slots.keys().copied()).collect());
+        let few = !self.enough(
+            topology,
+            row,
+            &answer.chain(receipts.slots.keys().copied()).collect(),
+        );
         let wanted = |s: &&SlotTarget| few || self.ack == Ack::All || !s.silent;
         let relay = slots[1..].iter().filter(wanted).map(|s| s.slot).collect();
         let request = PutRequest {
@@ -203,7 +265,11 @@ impl ChunkPut {
         let sent = self
             .store
             .uploads
-            .run(&primary.target, bytes.len() as u64, Box::pin(self.send(&primary, request, bytes)))
+            .run(
+                &primary.target,
+                bytes.len() as u64,
+                Box::pin(self.send(&primary, request, bytes)),
+            )
             .await;
         refusals.hear(primary.slot, sent.as_ref().err());
         // Do not blame the node if this process was suspended during the call.
@@ -213,7 +279,8 @@ impl ChunkPut {
                 receipts.add(id, digests, outcome.receipts);
                 for failure in outcome.failures.iter().filter(|_| !stopped) {
                     let node = slots.iter().find(|s| s.slot == failure.slot);
-                    node.iter().for_each(|s| self.store.map.avoid(s, failure.error.code));
+                    node.iter()
+                        .for_each(|s| self.store.map.avoid(s, failure.error.code));
                 }
                 Ok(())
             }
@@ -233,7 +300,11 @@ impl ChunkPut {
         bytes: &Bytes,
     ) -> Result<PutOutcome, RpcError> {
         let request = DataRequest::Put(request).into();
-        let mut call = self.store.endpoint.open(&primary.target, &request, PUT_TIMEOUT).await?;
+        let mut call = self
+            .store
+            .endpoint
+            .open(&primary.target, &request, PUT_TIMEOUT)
+            .await?;
         // A node that rejects the chunk stops reading. Ignore the write error: the response has the reason.
         let _ = call.write(bytes.clone()).await;
         match call.finish().await?.response {
@@ -244,8 +315,13 @@ impl ChunkPut {
 
     /// Returns whether these slots' receipts are enough, by the rule that the metadata nodes apply at commit.
     fn enough(&self, topology: &Topology, row: &PgRow, promised: &BTreeSet<u8>) -> bool {
-        let Some(table) = topology.pools.get(&self.pool) else { return false };
-        let disks = promised.iter().filter_map(|slot| row.slots.get(usize::from(*slot))).copied();
+        let Some(table) = topology.pools.get(&self.pool) else {
+            return false;
+        };
+        let disks = promised
+            .iter()
+            .filter_map(|slot| row.slots.get(usize::from(*slot)))
+            .copied();
         Promised::count(topology, row, (table.pool.scheme, self.ack), disks).is_enough()
     }
 }
@@ -259,10 +335,17 @@ struct AttemptResults<'a> {
 /// Returns whether a retry, later or at another slot, could succeed.
 fn is_retryable(code: ErrorCode) -> bool {
     code.is_own_view()
-        || !matches!(code, ErrorCode::Unsupported | ErrorCode::UploadFenced | ErrorCode::ClusterFull)
+        || !matches!(
+            code,
+            ErrorCode::Unsupported | ErrorCode::UploadFenced | ErrorCode::ClusterFull
+        )
 }
 
 fn too_few(row: &PgRow, receipts: &BTreeMap<u8, ReceiptProof>) -> RpcError {
-    let reason = format!("only {} of {} disks returned a receipt", receipts.len(), row.slots.len());
+    let reason = format!(
+        "only {} of {} disks returned a receipt",
+        receipts.len(),
+        row.slots.len()
+    );
     RpcError::new(ErrorCode::TooFewReceipts, reason)
 }

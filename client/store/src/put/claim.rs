@@ -29,20 +29,30 @@ impl ChunkPut {
         bytes: Bytes,
     ) -> Result<(ChunkCommit, bool), RpcError> {
         if self.is_committed(id).await {
-            return Ok((Receipts::default().into_commit(id, bytes.len(), Vec::new()), true));
+            return Ok((
+                Receipts::default().into_commit(id, bytes.len(), Vec::new()),
+                true,
+            ));
         }
         let (digests, topology) = (self.digests(&bytes)?, self.store.map.topology());
         let (mut receipts, mut slots) = (Receipts::default(), Vec::new());
         if let Some((_, row)) = topology.row_of(self.pool, &id) {
             receipts.row_version = row.version;
-            slots = self.store.nearest_first(self.store.map.slots(&topology, row)).await;
+            slots = self
+                .store
+                .nearest_first(self.store.map.slots(&topology, row))
+                .await;
             slots.retain(|slot| !slot.silent);
         }
         let (row_version, length) = (receipts.row_version, bytes.len() as u32);
         let claim = |slot: &SlotTarget| {
-            let shard =
-                digests.get(usize::from(slot.slot)).map(|&digest| Shard { digest, chunk_length: length });
-            let Self { upload, pool, ack, .. } = *self;
+            let shard = digests.get(usize::from(slot.slot)).map(|&digest| Shard {
+                digest,
+                chunk_length: length,
+            });
+            let Self {
+                upload, pool, ack, ..
+            } = *self;
             let relay = Vec::new();
             let request = PutRequest {
                 upload,
@@ -61,7 +71,11 @@ impl ChunkPut {
         if let Some((primary, others)) = slots.split_first() {
             receipts.add(id, &digests, claim(primary).await);
             if !receipts.slots.is_empty() {
-                receipts.add(id, &digests, join_all(others.iter().map(claim)).await.concat());
+                receipts.add(
+                    id,
+                    &digests,
+                    join_all(others.iter().map(claim)).await.concat(),
+                );
             }
         }
         if receipts.slots.len() == slots.len() && self.is_durable(id, &receipts) {
@@ -73,8 +87,14 @@ impl ChunkPut {
     /// Returns whether the chunk is committed. A stale response is fine, because the commit checks the claim. An
     /// error counts as "no".
     async fn is_committed(&self, chunk: ChunkId) -> bool {
-        let query = Query::Known { pool: self.pool, chunk };
-        matches!(self.store.read_stale(query).await, Ok(QueryReply::Known(true)))
+        let query = Query::Known {
+            pool: self.pool,
+            chunk,
+        };
+        matches!(
+            self.store.read_stale(query).await,
+            Ok(QueryReply::Known(true))
+        )
     }
 
     /// Returns what a slot stores of a chunk.
@@ -83,20 +103,41 @@ impl ChunkPut {
         if !scheme.is_striped() {
             return Some(chunk.clone());
         }
-        Stripe::new(scheme).ok()?.cut(std::slice::from_ref(chunk)).ok()?.into_iter().nth(slot.into())
+        Stripe::new(scheme)
+            .ok()?
+            .cut(std::slice::from_ref(chunk))
+            .ok()?
+            .into_iter()
+            .nth(slot.into())
     }
 
     /// Returns the slot's receipt if it stores the piece. Any error counts as "not stored", including that of an
     /// older release which does not know the call.
-    async fn claim_piece(&self, slot: SlotTarget, request: PutRequest, chunk: &Bytes) -> Vec<SignedReceipt> {
-        let (endpoint, plain) = (&self.store.endpoint, DataRequest::ClaimPiece(request.clone()).into());
+    async fn claim_piece(
+        &self,
+        slot: SlotTarget,
+        request: PutRequest,
+        chunk: &Bytes,
+    ) -> Vec<SignedReceipt> {
+        let (endpoint, plain) = (
+            &self.store.endpoint,
+            DataRequest::ClaimPiece(request.clone()).into(),
+        );
         let mut response = endpoint.call(&slot.target, &plain, CLAIM_TIMEOUT).await;
         // A node that enforces read grants demands a proof only for a piece that it has, so new chunks cost none.
-        if response.as_ref().is_err_and(|error| error.code == ErrorCode::Denied)
+        if response
+            .as_ref()
+            .is_err_and(|error| error.code == ErrorCode::Denied)
             && let Some(piece) = self.piece(chunk, slot.slot)
         {
             let proof = possession(&endpoint.peer().actor(), &piece).into();
-            response = endpoint.call(&slot.target, &Request::Proven(proof, request), CLAIM_TIMEOUT).await;
+            response = endpoint
+                .call(
+                    &slot.target,
+                    &Request::Proven(proof, request),
+                    CLAIM_TIMEOUT,
+                )
+                .await;
         }
         match response {
             Ok(Response::Put(outcome)) => outcome.receipts,

@@ -98,9 +98,10 @@ impl Client {
         match self.put_once(reader, options, upload, false).await? {
             Put::Done(summary, _) => Ok(summary),
             Put::NeedChunks => {
-                let reason =
-                    "the metadata was restored during the upload, so the uploaded chunks may be lost";
-                Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again").into())
+                let reason = "the metadata was restored during the upload, so the uploaded chunks may be lost";
+                Err(RpcError::new(ErrorCode::UploadFenced, reason)
+                    .hint("upload the file again")
+                    .into())
             }
         }
     }
@@ -134,14 +135,20 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
-        let failed = |source| ClientError::Local { what: "reading the input", source };
+        let failed = |source| ClientError::Local {
+            what: "reading the input",
+            source,
+        };
         let start = reader.stream_position().await.map_err(failed)?;
         self.inner.need_map_and_time().await?;
         let upload = self.new_upload();
         if let Put::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
             return Ok(summary);
         }
-        reader.seek(std::io::SeekFrom::Start(start)).await.map_err(failed)?;
+        reader
+            .seek(std::io::SeekFrom::Start(start))
+            .await
+            .map_err(failed)?;
         // Reuse the upload id, so that this pass's parts replace the earlier ones and count only once against
         // quotas.
         self.put_all(reader, options, upload).await
@@ -165,7 +172,10 @@ impl Client {
         };
         let mut upload = Upload::new(self.inner.clone(), (id, pool), options, claims);
         let mut chunker = Chunker::new(chunk_size);
-        let failed = |source| ClientError::Local { what: "reading the input", source };
+        let failed = |source| ClientError::Local {
+            what: "reading the input",
+            source,
+        };
         if let Some(keys) = place.map(|place| place.keys()).transpose()?.flatten() {
             let (mut sealer, mut buffer) = (keys.sealer()?, Vec::with_capacity(SEGMENT));
             while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {

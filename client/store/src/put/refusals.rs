@@ -61,19 +61,38 @@ mod tests {
 
     #[test]
     fn a_refusal_is_final_when_every_slot_has_refused() {
-        let (denied, full, late) =
-            (error(ErrorCode::Denied), error(ErrorCode::DiskFull), error(ErrorCode::Timeout));
+        let (denied, full, late) = (
+            error(ErrorCode::Denied),
+            error(ErrorCode::DiskFull),
+            error(ErrorCode::Timeout),
+        );
         let mut refusals = Refusals::default();
         let verdict = |r: &Refusals, slots: &[u8]| r.verdict(slots.iter().copied()).map(|e| e.code);
-        assert_eq!(verdict(&refusals, &[]), None, "all slots have promised, and zones are too few");
+        assert_eq!(
+            verdict(&refusals, &[]),
+            None,
+            "all slots have promised, and zones are too few"
+        );
         refusals.hear(0, Some(&denied));
-        assert_eq!(verdict(&refusals, &[0, 1, 2]), None, "one node's clock is no reason to give up");
+        assert_eq!(
+            verdict(&refusals, &[0, 1, 2]),
+            None,
+            "one node's clock is no reason to give up"
+        );
         refusals.hear(1, Some(&denied));
         refusals.hear(2, Some(&late));
         assert_eq!(verdict(&refusals, &[0, 1, 2]), None);
-        assert_eq!(verdict(&refusals, &[0, 1]), Some(ErrorCode::Denied), "the third one has promised");
+        assert_eq!(
+            verdict(&refusals, &[0, 1]),
+            Some(ErrorCode::Denied),
+            "the third one has promised"
+        );
         refusals.hear(2, Some(&full));
-        assert_eq!(verdict(&refusals, &[0, 1, 2]), Some(ErrorCode::TooFewReceipts), "for various reasons");
+        assert_eq!(
+            verdict(&refusals, &[0, 1, 2]),
+            Some(ErrorCode::TooFewReceipts),
+            "for various reasons"
+        );
         assert_eq!(verdict(&refusals, &[2]), Some(ErrorCode::DiskFull));
         refusals.hear(1, None);
         assert_eq!(verdict(&refusals, &[0, 1]), None, "it thinks otherwise now");

@@ -112,14 +112,24 @@ impl Upload {
 
     /// Lowers the limit on the bytes in flight. It must hold at least one chunk.
     pub(super) fn with_window(self, bytes: usize) -> Self {
-        Self { room: Arc::new(Semaphore::new(bytes)), ..self }
+        Self {
+            room: Arc::new(Semaphore::new(bytes)),
+            ..self
+        }
     }
 
     /// Adds a chunk that is committed in the upload's pool, without sending it.
     pub(super) async fn claim(&mut self, id: ChunkId, length: usize) -> Result<(), ClientError> {
-        let (number, commit) = (self.ids.len(), Receipts::default().into_commit(id, length, Vec::new()));
+        let (number, commit) = (
+            self.ids.len(),
+            Receipts::default().into_commit(id, length, Vec::new()),
+        );
         self.ids.push(id);
-        self.record(Ok(Ok(Durable { number, commit, claimed: true })))?;
+        self.record(Ok(Ok(Durable {
+            number,
+            commit,
+            claimed: true,
+        })))?;
         self.commit_full_parts().await
     }
 
@@ -145,7 +155,11 @@ impl Upload {
                 true => put.claim_or_run(id, bytes).await?,
                 false => (put.run(id, bytes).await?, false),
             };
-            Ok(Durable { number, commit, claimed })
+            Ok(Durable {
+                number,
+                commit,
+                claimed,
+            })
         };
         self.running.spawn(inherit(putting).in_current_span());
         // Collect finished chunks, which may complete a part.
@@ -184,11 +198,20 @@ impl Upload {
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
         let commit = self.chunk_put().run_small(id, bytes).await;
-        self.record(Ok(commit.map(|commit| Durable { number: 0, commit, claimed: false })))
+        self.record(Ok(commit.map(|commit| Durable {
+            number: 0,
+            commit,
+            claimed: false,
+        })))
     }
 
     fn chunk_put(&self) -> ChunkPut {
-        ChunkPut { store: self.store.clone(), upload: self.id, pool: self.pool, ack: self.ack }
+        ChunkPut {
+            store: self.store.clone(),
+            upload: self.id,
+            pool: self.pool,
+            ack: self.ack,
+        }
     }
 
     /// Returns the unused bytes of the window.
@@ -215,7 +238,11 @@ impl Upload {
         &mut self,
         joined: Result<Result<Durable, RpcError>, tokio::task::JoinError>,
     ) -> Result<(), ClientError> {
-        let Durable { number, commit, claimed } = joined.map_err(RpcError::internal)??;
+        let Durable {
+            number,
+            commit,
+            claimed,
+        } = joined.map_err(RpcError::internal)??;
         self.bytes_done += u64::from(commit.length);
         self.claimed += u64::from(claimed);
         if let Some(progress) = &self.progress {
@@ -234,7 +261,8 @@ impl Upload {
                 return Ok(());
             }
             let ids = self.ids[numbers.clone()].to_vec();
-            let mut chunks: Vec<ChunkCommit> = numbers.filter_map(|n| self.done.remove(&n)).collect();
+            let mut chunks: Vec<ChunkCommit> =
+                numbers.filter_map(|n| self.done.remove(&n)).collect();
             chunks.push(self.put_block(Block::Part(ids).encode()).await?);
             let part = self.committed_parts;
             self.committed_parts += 1;
@@ -245,7 +273,14 @@ impl Upload {
             }
             let (upload, pool, ack) = (self.id, self.pool, self.ack);
             let bucket = self.bucket.clone();
-            let part = CommitRequest::Part { upload, pool, part, bucket, chunks, ack };
+            let part = CommitRequest::Part {
+                upload,
+                pool,
+                part,
+                bucket,
+                chunks,
+                ack,
+            };
             match self.commit(part).await? {
                 Some((outcome, _)) => self.tickets += outcome.tickets,
                 None => self.needed = true,
@@ -265,7 +300,10 @@ impl Upload {
         let mut root = JoinSet::new();
         let chunks = self.ids.chunks(MAX_CHUNKS_PER_COMMIT);
         let parts = (self.ids.len().saturating_sub(1)) / MAX_CHUNKS_PER_COMMIT;
-        let parts = chunks.take(parts).map(|ids| ChunkId::of(&Block::Part(ids.to_vec()).encode())).collect();
+        let parts = chunks
+            .take(parts)
+            .map(|ids| ChunkId::of(&Block::Part(ids.to_vec()).encode()))
+            .collect();
         if let Some(block) = manifest.root_block(parts) {
             root.spawn(self.put_block(block).in_current_span());
         }
@@ -296,9 +334,14 @@ impl Upload {
         };
         let outcome = self.commit(commit).await.inspect_err(|_| {
             // The bucket may have been removed and recreated in another pool.
-            options.object.iter().for_each(|(bucket, _)| self.store.buckets.forget(bucket));
+            options
+                .object
+                .iter()
+                .for_each(|(bucket, _)| self.store.buckets.forget(bucket));
         })?;
-        let Some((outcome, version)) = outcome else { return Ok(Put::NeedChunks) };
+        let Some((outcome, version)) = outcome else {
+            return Ok(Put::NeedChunks);
+        };
         Ok(Put::Done(
             PutSummary {
                 id: manifest.id(),
@@ -315,9 +358,11 @@ impl Upload {
     /// Adds what depends on the file's id: the default ETag, and the binding of a sealed object.
     fn complete_attributes(&mut self, options: &PutOptions, file: FileId) -> Result<(), RpcError> {
         if self.keys.as_ref().is_some_and(SealKeys::binds) {
-            self.annotation.get_or_insert((Purpose::Object, Attributes::default()));
+            self.annotation
+                .get_or_insert((Purpose::Object, Attributes::default()));
         }
-        let (Some((purpose, attributes)), Some((bucket, name))) = (&mut self.annotation, &options.object)
+        let (Some((purpose, attributes)), Some((bucket, name))) =
+            (&mut self.annotation, &options.object)
         else {
             return Ok(());
         };
@@ -325,7 +370,12 @@ impl Upload {
             attributes.etag = Attributes::default_etag(file);
         }
         if let Some(keys) = &self.keys {
-            let subject = Subject { bucket, name, purpose: *purpose, file };
+            let subject = Subject {
+                bucket,
+                name,
+                purpose: *purpose,
+                file,
+            };
             *attributes = keys.seal_attributes(std::mem::take(attributes), Some(subject))?;
         }
         Ok(())
@@ -333,7 +383,10 @@ impl Upload {
 
     /// Stores a manifest block as a chunk, so that the file's chunk list can be recovered if the metadata is
     /// lost.
-    fn put_block(&self, block: Vec<u8>) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
+    fn put_block(
+        &self,
+        block: Vec<u8>,
+    ) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
         let put = self.chunk_put();
         async move { put.run(ChunkId::of(&block), block.into()).await }
     }
@@ -345,8 +398,17 @@ impl Upload {
     ) -> Result<Option<(CommitOutcome, VersionOutcome)>, ClientError> {
         let request = |request| match (&commit, self.annotation.clone()) {
             (CommitRequest::File { .. }, Some(annotation)) => match self.properties.clone() {
-                Some(properties) => MetadataRequest::StoreVersion { request, commit, annotation, properties },
-                None => MetadataRequest::Store { request, commit, annotation },
+                Some(properties) => MetadataRequest::StoreVersion {
+                    request,
+                    commit,
+                    annotation,
+                    properties,
+                },
+                None => MetadataRequest::Store {
+                    request,
+                    commit,
+                    annotation,
+                },
             },
             _ => MetadataRequest::Commit { request, commit },
         };

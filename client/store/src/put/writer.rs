@@ -38,7 +38,10 @@ impl Client {
     pub async fn writer(&self, options: PutOptions) -> Result<ObjectWriter, ClientError> {
         let unnamed = || RpcError::new(ErrorCode::BadRequest, "a writer needs an object name");
         self.inner.need_map_and_time().await?;
-        let place = self.inner.place(&options.object.as_ref().ok_or_else(unnamed)?.0).await?;
+        let place = self
+            .inner
+            .place(&options.object.as_ref().ok_or_else(unnamed)?.0)
+            .await?;
         self.writer_at(place, options)
     }
 
@@ -56,7 +59,12 @@ impl Client {
         self.inner.need_map_and_time().await?;
         let pool = match &options.object {
             Some((bucket, _)) => self.inner.place(bucket).await?.pool,
-            None => self.inner.pool(options.pool.as_ref(), options.scheme).await?.id,
+            None => {
+                self.inner
+                    .pool(options.pool.as_ref(), options.scheme)
+                    .await?
+                    .id
+            }
         };
         let own_check = options.before_commit.take();
         options.before_commit = Some(Arc::new(move |id, size| match expected {
@@ -72,11 +80,18 @@ impl Client {
 
     fn writer_at(&self, place: Place, options: PutOptions) -> Result<ObjectWriter, ClientError> {
         let chunk_size = wmall_manifest::check_chunk_size(
-            options.chunk_size.unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
+            options
+                .chunk_size
+                .unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
         )?;
         let sealer = place.keys()?.map(|keys| keys.sealer()).transpose()?;
-        let upload = Upload::new(self.inner.clone(), (self.new_upload(), place.pool), &options, false)
-            .with_window(WINDOW_BYTES);
+        let upload = Upload::new(
+            self.inner.clone(),
+            (self.new_upload(), place.pool),
+            &options,
+            false,
+        )
+        .with_window(WINDOW_BYTES);
         Ok(ObjectWriter {
             client: self.clone(),
             upload,
@@ -98,7 +113,11 @@ impl ObjectWriter {
 
     /// Returns an estimate of the memory that the writer holds after `bytes` more are written.
     pub fn memory_after(&self, bytes: usize) -> usize {
-        let sealing = if self.sealer.is_some() { 2 * (crate::seal::SEGMENT + bytes) } else { 0 };
+        let sealing = if self.sealer.is_some() {
+            2 * (crate::seal::SEGMENT + bytes)
+        } else {
+            0
+        };
         WINDOW_BYTES - self.upload.room() + self.chunker.memory_after(bytes) + sealing
     }
 
@@ -118,7 +137,10 @@ impl ObjectWriter {
     /// As [`Client::put`].
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         self.size += bytes.len() as u64;
-        let stored = self.sealer.as_mut().map_or(Ok(bytes), |sealer| sealer.push(bytes))?;
+        let stored = self
+            .sealer
+            .as_mut()
+            .map_or(Ok(bytes), |sealer| sealer.push(bytes))?;
         self.upload.append(&mut self.chunker, stored).await
     }
 
@@ -129,7 +151,12 @@ impl ObjectWriter {
     /// # Errors
     ///
     /// As [`Client::put`].
-    pub async fn share(&mut self, file: &Manifest, pool: PoolId, is_last: bool) -> Result<u64, ClientError> {
+    pub async fn share(
+        &mut self,
+        file: &Manifest,
+        pool: PoolId,
+        is_last: bool,
+    ) -> Result<u64, ClientError> {
         let start = self.size;
         if pool == self.place.pool
             && self.sealer.is_none()
@@ -195,7 +222,9 @@ impl ObjectWriter {
 
     async fn end(mut self) -> Result<(PutSummary, VersionOutcome), ClientError> {
         if let Some(sealer) = &mut self.sealer {
-            self.upload.append(&mut self.chunker, sealer.finish()?).await?;
+            self.upload
+                .append(&mut self.chunker, sealer.finish()?)
+                .await?;
             self.upload.content_size = Some(self.size);
             self.size = crate::seal::sealed_size(self.size);
         }
@@ -203,11 +232,17 @@ impl ObjectWriter {
             self.upload.send_last(chunk).await?;
         }
         self.upload.keys = self.place.keys()?;
-        match self.upload.finish(self.size, self.chunk_size, &self.options).await? {
+        match self
+            .upload
+            .finish(self.size, self.chunk_size, &self.options)
+            .await?
+        {
             Put::Done(summary, version) => Ok((summary, version)),
             Put::NeedChunks => {
                 let reason = "some chunks of the object were deleted or lost during the upload";
-                Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the object again").into())
+                Err(RpcError::new(ErrorCode::UploadFenced, reason)
+                    .hint("upload the object again")
+                    .into())
             }
         }
     }

@@ -28,7 +28,10 @@ impl Subject<'_> {
             Purpose::Object | Purpose::Completion(_) | Purpose::Move { .. } => None,
         };
         let message = codec::encode(&(self.bucket, self.name, part, self.file, stored));
-        blake3::keyed_hash(&blake3::derive_key("wmall 2026 binding v1", &key.secret), &message)
+        blake3::keyed_hash(
+            &blake3::derive_key("wmall 2026 binding v1", &key.secret),
+            &message,
+        )
     }
 }
 
@@ -46,7 +49,9 @@ impl SealKeys {
         }
         if let Some(subject) = subject.filter(|_| self.binds()) {
             let mac = subject.mac(self.current()?, &attributes);
-            attributes.headers.push((HEADER.into(), self.seal(mac.as_bytes())?));
+            attributes
+                .headers
+                .push((HEADER.into(), self.seal(mac.as_bytes())?));
         }
         Ok(attributes)
     }
@@ -57,19 +62,28 @@ impl SealKeys {
         mut attributes: Attributes,
         subject: Option<Subject<'_>>,
     ) -> Result<Attributes, RpcError> {
-        let binding = attributes.headers.extract_if(.., |(name, _)| name == HEADER).last();
+        let binding = attributes
+            .headers
+            .extract_if(.., |(name, _)| name == HEADER)
+            .last();
         let bound_by = binding.zip(subject).and_then(|((_, sealed), subject)| {
             let key = self.find(sealed.get(..ID_BYTES)?).ok()?;
             (subject.mac(key, &attributes) == self.open(&sealed).ok()?[..]).then_some(key.id)
         });
         let etag = BASE64_NOPAD.decode(attributes.etag.as_bytes());
-        let etag =
-            etag.map_err(|_| RpcError::new(ErrorCode::Corrupt, "the object was stored without encryption"))?;
+        let etag = etag.map_err(|_| {
+            RpcError::new(
+                ErrorCode::Corrupt,
+                "the object was stored without encryption",
+            )
+        })?;
         attributes.etag = String::from_utf8_lossy(&self.open(&etag)?).into();
         for (_, value) in &mut attributes.headers {
             *value = self.open(value)?.into();
         }
-        attributes.headers.extend(bound_by.map(|id| (HEADER.into(), id.into())));
+        attributes
+            .headers
+            .extend(bound_by.map(|id| (HEADER.into(), id.into())));
         Ok(attributes)
     }
 
@@ -98,28 +112,58 @@ mod tests {
             purpose: Purpose::Object,
             file: FileId([1; 32]),
         };
-        let stored = keys.seal_attributes(Attributes::default(), Some(own)).unwrap();
+        let stored = keys
+            .seal_attributes(Attributes::default(), Some(own))
+            .unwrap();
         let opens = |stored: &Attributes, subject: Subject<'_>| {
             let opened = keys.open_attributes(stored.clone(), Some(subject)).unwrap();
-            keys.clone().for_object(Some(&opened)).open(&content).is_ok()
+            keys.clone()
+                .for_object(Some(&opened))
+                .open(&content)
+                .is_ok()
         };
         assert!(opens(&stored, own));
-        assert!(!opens(&stored, Subject { name: &"other".parse().unwrap(), ..own }));
-        assert!(!opens(&stored, Subject { file: FileId([2; 32]), ..own }));
         assert!(!opens(
             &stored,
-            Subject { purpose: Purpose::Part(wmall_proto::UploadId([0; 16]), 1), ..own }
+            Subject {
+                name: &"other".parse().unwrap(),
+                ..own
+            }
+        ));
+        assert!(!opens(
+            &stored,
+            Subject {
+                file: FileId([2; 32]),
+                ..own
+            }
+        ));
+        assert!(!opens(
+            &stored,
+            Subject {
+                purpose: Purpose::Part(wmall_proto::UploadId([0; 16]), 1),
+                ..own
+            }
         ));
         for headers in [vec![], vec![(HEADER.into(), vec![]); 2]] {
-            assert!(!opens(&Attributes { headers, ..stored.clone() }, own));
+            assert!(!opens(
+                &Attributes {
+                    headers,
+                    ..stored.clone()
+                },
+                own
+            ));
         }
     }
 
     #[test]
     fn content_of_0_2_0_needs_no_binding_until_the_keyring_is_strict() {
         let content = SealKeys::new([SECRET]).seal(b"content").unwrap();
-        let opens =
-            |secrets: &[[u8; 32]]| SealKeys::new(secrets.to_vec()).for_object(None).open(&content).is_ok();
+        let opens = |secrets: &[[u8; 32]]| {
+            SealKeys::new(secrets.to_vec())
+                .for_object(None)
+                .open(&content)
+                .is_ok()
+        };
         assert!(opens(&[bound_twin(&SECRET), SECRET]));
         assert!(!opens(&[bound_twin(&SECRET), SECRET, strict_mark(&SECRET)]));
     }

@@ -30,7 +30,9 @@ pub fn sealed_size(content: u64) -> u64 {
 ///
 /// `Corrupt` if no sealed file has this size.
 pub fn content_size(stored: u64) -> Result<u64, RpcError> {
-    let last = (stored % SEGMENT as u64).checked_sub(OVERHEAD as u64).ok_or_else(damaged)?;
+    let last = (stored % SEGMENT as u64)
+        .checked_sub(OVERHEAD as u64)
+        .ok_or_else(damaged)?;
     Ok(stored / SEGMENT as u64 * PAYLOAD as u64 + last)
 }
 
@@ -49,7 +51,9 @@ fn nonce(number: u64) -> Nonce {
 }
 
 fn cipher(secret: &[u8; 32]) -> Result<LessSafeKey, RpcError> {
-    UnboundKey::new(&AES_256_GCM_SIV, secret).map(LessSafeKey::new).map_err(RpcError::internal)
+    UnboundKey::new(&AES_256_GCM_SIV, secret)
+        .map(LessSafeKey::new)
+        .map_err(RpcError::internal)
 }
 
 impl SealKeys {
@@ -60,7 +64,13 @@ impl SealKeys {
     /// `Internal` if there is no key.
     pub fn sealer(&self) -> Result<Sealer, RpcError> {
         let Key { id, secret, .. } = self.current()?;
-        Ok(Sealer { id: *id, cipher: cipher(secret)?, number: 0, buffer: Vec::new(), sealed: 0 })
+        Ok(Sealer {
+            id: *id,
+            cipher: cipher(secret)?,
+            number: 0,
+            buffer: Vec::new(),
+            sealed: 0,
+        })
     }
 
     /// Encrypts a small file.
@@ -91,16 +101,31 @@ impl SealKeys {
     /// As [`Self::sealer`].
     pub fn reader<R: Read>(&self, content: R) -> io::Result<impl Read + use<R>> {
         let sealer = self.sealer().map_err(io::Error::other)?;
-        Ok(Sealing { content: Some(content), sealer, input: Vec::new(), ready: 0..0 })
+        Ok(Sealing {
+            content: Some(content),
+            sealer,
+            input: Vec::new(),
+            ready: 0..0,
+        })
     }
 
     /// Starts decrypting a range of a file whose content has `size` bytes.
     pub fn opener(&self, size: u64, range: Range<u64>) -> Opener {
         let (first, stored) = (range.start / PAYLOAD as u64, sealed_size(size));
         // Reading to the end includes the last segment even if it is empty, so that the size is authenticated.
-        let end = if range.end < size { range.end.div_ceil(PAYLOAD as u64) * SEGMENT as u64 } else { stored };
+        let end = if range.end < size {
+            range.end.div_ceil(PAYLOAD as u64) * SEGMENT as u64
+        } else {
+            stored
+        };
         let stored = first * SEGMENT as u64..end.min(stored);
-        Opener { keys: self.clone(), cipher: None, range, stored, segment: Vec::new() }
+        Opener {
+            keys: self.clone(),
+            cipher: None,
+            range,
+            stored,
+            segment: Vec::new(),
+        }
     }
 }
 
@@ -124,7 +149,8 @@ impl Sealer {
 
     /// Returns how many bytes of content have been added.
     pub(crate) fn content_size(&self) -> u64 {
-        self.number * PAYLOAD as u64 + (self.buffer.len() - self.sealed).saturating_sub(ID_BYTES) as u64
+        self.number * PAYLOAD as u64
+            + (self.buffer.len() - self.sealed).saturating_sub(ID_BYTES) as u64
     }
 
     /// Adds content, and returns the segments that it completes.
@@ -139,7 +165,9 @@ impl Sealer {
                 self.buffer.extend_from_slice(&self.id);
             }
             let room = ID_BYTES + PAYLOAD - (self.buffer.len() - self.sealed);
-            let Some((now, rest)) = content.split_at_checked(room) else { break };
+            let Some((now, rest)) = content.split_at_checked(room) else {
+                break;
+            };
             self.buffer.extend_from_slice(now);
             self.seal_segment()?;
             content = rest;
@@ -160,8 +188,11 @@ impl Sealer {
 
     fn seal_segment(&mut self) -> Result<(), RpcError> {
         let content = &mut self.buffer[self.sealed + ID_BYTES..];
-        let tag = self.cipher.seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
-        self.buffer.extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
+        let tag = self
+            .cipher
+            .seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
+        self.buffer
+            .extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
         (self.number, self.sealed) = (self.number + 1, self.buffer.len());
         Ok(())
     }
@@ -179,7 +210,9 @@ struct Sealing<R> {
 impl<R: Read> Read for Sealing<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.ready.is_empty() {
-            let Some(content) = &mut self.content else { return Ok(0) };
+            let Some(content) = &mut self.content else {
+                return Ok(0);
+            };
             self.input.resize(PAYLOAD, 0);
             let sealed = match content.read(&mut self.input)? {
                 0 => {
@@ -245,15 +278,22 @@ impl Opener {
         let (id, sealed) = segment.split_at_checked(ID_BYTES).ok_or_else(damaged)?;
         let known = match self.cipher.take().filter(|(known, _)| known == id) {
             Some(known) => known,
-            None => self.keys.find(id).and_then(|Key { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
+            None => self
+                .keys
+                .find(id)
+                .and_then(|Key { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
         };
         let (number, start) = (self.stored.start / SEGMENT as u64, content.len());
         content.extend_from_slice(sealed);
-        let opened =
-            self.cipher.insert(known).1.open_in_place(nonce(number), Aad::empty(), &mut content[start..]);
+        let opened = self.cipher.insert(known).1.open_in_place(
+            nonce(number),
+            Aad::empty(),
+            &mut content[start..],
+        );
         let length = opened.map_err(|_| damaged())?.len() as u64;
-        let within =
-            |offset: u64| start + offset.saturating_sub(number * PAYLOAD as u64).min(length) as usize;
+        let within = |offset: u64| {
+            start + offset.saturating_sub(number * PAYLOAD as u64).min(length) as usize
+        };
         content.truncate(within(self.range.end));
         content.drain(start..within(self.range.start));
         self.stored.start += segment.len() as u64;
@@ -275,7 +315,10 @@ mod tests {
         for size in [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 3 * PAYLOAD] {
             let (content, mut streamed) = (content(size), Vec::new());
             let stored = keys.seal(&content).unwrap();
-            keys.reader(&content[..]).unwrap().read_to_end(&mut streamed).unwrap();
+            keys.reader(&content[..])
+                .unwrap()
+                .read_to_end(&mut streamed)
+                .unwrap();
             assert!(streamed == stored && keys.open(&stored).unwrap() == content);
             assert_eq!(
                 (sealed_size(size as u64), content_size(stored.len() as u64)),
@@ -291,7 +334,9 @@ mod tests {
                 let Range { start, end } = opener.stored_range();
                 let pieces = stored[start as usize..end as usize].chunks(*piece);
                 assert!(
-                    pieces.flat_map(|piece| opener.push(piece).unwrap()).eq(content[range].iter().copied())
+                    pieces
+                        .flat_map(|piece| opener.push(piece).unwrap())
+                        .eq(content[range].iter().copied())
                 );
             }
         }
@@ -301,11 +346,22 @@ mod tests {
     fn altered_moved_and_cut_segments_are_rejected() {
         let keys = SealKeys::new([[1; 32]]);
         let stored = keys.seal(&content(2 * PAYLOAD + 5)).unwrap();
-        let swapped = [&stored[SEGMENT..2 * SEGMENT], &stored[..SEGMENT], &stored[2 * SEGMENT..]].concat();
+        let swapped = [
+            &stored[SEGMENT..2 * SEGMENT],
+            &stored[..SEGMENT],
+            &stored[2 * SEGMENT..],
+        ]
+        .concat();
         let mut flipped = stored.clone();
         flipped[SEGMENT + 100] ^= 1;
-        let cuts =
-            [0, SEGMENT, 2 * SEGMENT, SEGMENT + OVERHEAD, stored.len() - 1].map(|end| stored[..end].to_vec());
+        let cuts = [
+            0,
+            SEGMENT,
+            2 * SEGMENT,
+            SEGMENT + OVERHEAD,
+            stored.len() - 1,
+        ]
+        .map(|end| stored[..end].to_vec());
         for bad in cuts.iter().chain([&swapped, &flipped]) {
             assert_eq!(keys.open(bad).unwrap_err().code, ErrorCode::Corrupt);
         }
@@ -315,7 +371,10 @@ mod tests {
     fn a_rotated_set_opens_old_files_and_the_old_set_opens_no_new_one() {
         let (old, new) = (SealKeys::new([[1; 32]]), SealKeys::new([[1; 32], [2; 32]]));
         assert_eq!(new.open(&old.seal(b"old").unwrap()).unwrap(), &b"old"[..]);
-        assert_eq!(old.open(&new.seal(b"new").unwrap()).unwrap_err().code, ErrorCode::Denied);
+        assert_eq!(
+            old.open(&new.seal(b"new").unwrap()).unwrap_err().code,
+            ErrorCode::Denied
+        );
     }
 
     /// Stored files depend on these bytes.

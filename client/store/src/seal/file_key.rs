@@ -55,7 +55,10 @@ impl FileKey {
     /// As [`ReaderId::encrypt`].
     pub fn encrypt(readers: &[ReaderId], content: &[u8]) -> Result<(Vec<u8>, Self), RpcError> {
         let capture = Capture::default();
-        Ok((ReaderId::encrypt_with(readers, Some(&capture), content)?, Self(capture.0.get())))
+        Ok((
+            ReaderId::encrypt_with(readers, Some(&capture), content)?,
+            Self(capture.0.get()),
+        ))
     }
 
     /// Returns the key of a file that is encrypted to `reader`.
@@ -73,7 +76,9 @@ impl FileKey {
     /// Returns how many readers can decrypt a file without a wrapped key.
     pub fn direct_readers(file: &[u8]) -> usize {
         let count = Cell::new(0);
-        each_stanza(file, |stanza| count.set(count.get() + usize::from(stanza.tag == "X25519")));
+        each_stanza(file, |stanza| {
+            count.set(count.get() + usize::from(stanza.tag == "X25519"))
+        });
         count.get()
     }
 
@@ -93,6 +98,9 @@ impl FileKey {
 
     /// Decrypts the file. Returns `None` if it has another key, or is damaged.
     pub fn decrypt(&self, file: &[u8]) -> Option<Vec<u8>> {
-        decrypt(&Unwrap(|_: &Stanza| Some(Ok(format::FileKey::new(Box::new(self.0))))), file)
+        decrypt(
+            &Unwrap(|_: &Stanza| Some(Ok(format::FileKey::new(Box::new(self.0))))),
+            file,
+        )
     }
 }

@@ -9,11 +9,21 @@ pub(crate) const OVERHEAD: usize = KEY_BYTES + 16;
 
 /// Returns `None` if the key is invalid. The message opens only with the same `info`.
 pub(crate) fn seal(key: [u8; 32], info: &[u8], message: &[u8]) -> Option<Vec<u8>> {
-    let (key, ciphertext) = SUITE.seal(info, &[], message, &HpkePublicKey(key.into())).ok()?;
+    let (key, ciphertext) = SUITE
+        .seal(info, &[], message, &HpkePublicKey(key.into()))
+        .ok()?;
     Some([key.0, ciphertext].concat())
 }
 
 pub(crate) fn open(secret: [u8; 32], info: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
     let (key, ciphertext) = sealed.split_at_checked(KEY_BYTES)?;
-    SUITE.open(&EncapsulatedSecret(key.into()), info, &[], ciphertext, &secret.to_vec().into()).ok()
+    SUITE
+        .open(
+            &EncapsulatedSecret(key.into()),
+            info,
+            &[],
+            ciphertext,
+            &secret.to_vec().into(),
+        )
+        .ok()
 }

@@ -39,7 +39,13 @@ impl Keyring {
         signer: &KeyFile,
     ) -> Result<Vec<u8>, RpcError> {
         let secrets = ReaderId::encrypt(&readers, &encode(secrets))?;
-        let keyring = Self { bucket: bucket.into(), version, readers, signer: signer.public(), secrets };
+        let keyring = Self {
+            bucket: bucket.into(),
+            version,
+            readers,
+            signer: signer.public(),
+            secrets,
+        };
         let signature = signer.signer().sign(&keyring.signed());
         Ok([MAGIC, &encode(&(keyring, signature))].concat())
     }
@@ -68,14 +74,29 @@ mod tests {
     #[test]
     fn a_keyring_is_bound_to_its_bytes_and_its_bucket() {
         let reader = ReaderKey::generate();
-        let bytes = Keyring::write(("a", 1), vec![reader.id()], &7u8, &KeyFile::of_seed([1; 32])).unwrap();
+        let bytes = Keyring::write(
+            ("a", 1),
+            vec![reader.id()],
+            &7u8,
+            &KeyFile::of_seed([1; 32]),
+        )
+        .unwrap();
         let keyring = Keyring::read(&bytes, "a").unwrap();
-        assert_eq!([&reader, &ReaderKey::generate()].map(|key| keyring.open(key)), [Some(7u8), None]);
+        assert_eq!(
+            [&reader, &ReaderKey::generate()].map(|key| keyring.open(key)),
+            [Some(7u8), None]
+        );
         assert_eq!(Keyring::read(&bytes, "b"), None);
         for at in 0..bytes.len() {
             let mut altered = bytes.clone();
             altered[at] ^= 1;
-            assert_eq!([Keyring::read(&altered, "a"), Keyring::read(&bytes[..at], "a")], [None, None]);
+            assert_eq!(
+                [
+                    Keyring::read(&altered, "a"),
+                    Keyring::read(&bytes[..at], "a")
+                ],
+                [None, None]
+            );
         }
     }
 }

@@ -43,16 +43,25 @@ impl SealKeys {
     /// Creates the set from random secrets, the current one last.
     pub fn new(secrets: impl IntoIterator<Item = [u8; 32]>) -> Self {
         let secrets = Vec::from_iter(secrets);
-        let is_strict = secrets.windows(2).any(|pair| pair[1] == strict_mark(&pair[0]));
+        let is_strict = secrets
+            .windows(2)
+            .any(|pair| pair[1] == strict_mark(&pair[0]));
         let mut keys = Vec::from_iter(secrets.iter().map(|secret| {
             let hash = blake3::derive_key("wmall 2026 seal key id v1", secret);
-            Key { id: std::array::from_fn(|at| hash[at]), secret: *secret, needs_binding: is_strict }
+            Key {
+                id: std::array::from_fn(|at| hash[at]),
+                secret: *secret,
+                needs_binding: is_strict,
+            }
         }));
         for at in (1..secrets.len()).filter(|at| secrets[at - 1] == bound_twin(&secrets[*at])) {
             keys.swap(at - 1, at);
             keys[at].needs_binding = true;
         }
-        Self { keys: keys.into(), lacks_binding: false }
+        Self {
+            keys: keys.into(),
+            lacks_binding: false,
+        }
     }
 
     /// Returns the number of keys.
@@ -76,11 +85,16 @@ impl SealKeys {
     }
 
     pub(super) fn without_binding(self) -> Self {
-        Self { lacks_binding: true, ..self }
+        Self {
+            lacks_binding: true,
+            ..self
+        }
     }
 
     pub(super) fn current(&self) -> Result<&Key, RpcError> {
-        self.keys.last().ok_or_else(|| RpcError::internal("there is no key to seal with"))
+        self.keys
+            .last()
+            .ok_or_else(|| RpcError::internal("there is no key to seal with"))
     }
 
     pub(super) fn find(&self, id: &[u8]) -> Result<&Key, RpcError> {
@@ -100,6 +114,9 @@ impl SealKeys {
 
     /// Returns only the key with this id.
     pub(crate) fn only(&self, id: &[u8]) -> Result<Self, RpcError> {
-        Ok(Self { keys: [*self.find(id)?].into(), lacks_binding: self.lacks_binding })
+        Ok(Self {
+            keys: [*self.find(id)?].into(),
+            lacks_binding: self.lacks_binding,
+        })
     }
 }

@@ -24,7 +24,12 @@ const PUBLIC: Hrp = Hrp::parse_unchecked("age");
 const SECRET: Hrp = Hrp::parse_unchecked("age-secret-key-");
 
 fn decode(text: &str, prefix: Hrp) -> Option<[u8; 32]> {
-    bech32::decode(text.trim()).ok().filter(|(found, _)| *found == prefix)?.1.try_into().ok()
+    bech32::decode(text.trim())
+        .ok()
+        .filter(|(found, _)| *found == prefix)?
+        .1
+        .try_into()
+        .ok()
 }
 
 /// A reader's public key, written as `age1…`.
@@ -69,13 +74,21 @@ impl ReaderId {
         // A decoded id has not been checked, and the library panics on a key of small order.
         let parse = |reader: &Self| Recipient::from_str(&Self::new(reader.0)?.to_string()).ok();
         let recipients: Option<Vec<Recipient>> = readers.iter().map(parse).collect();
-        let recipients = recipients.ok_or_else(|| RpcError::internal("a reader's key is invalid"))?;
+        let recipients =
+            recipients.ok_or_else(|| RpcError::internal("a reader's key is invalid"))?;
         let encryptor = age::Encryptor::with_recipients(
-            recipients.iter().map(|one| one as &dyn age::Recipient).chain(extra),
+            recipients
+                .iter()
+                .map(|one| one as &dyn age::Recipient)
+                .chain(extra),
         );
-        let mut file =
-            encryptor.map_err(RpcError::internal)?.wrap_output(Vec::new()).map_err(RpcError::internal)?;
-        file.write_all(content).and_then(|()| file.finish()).map_err(RpcError::internal)
+        let mut file = encryptor
+            .map_err(RpcError::internal)?
+            .wrap_output(Vec::new())
+            .map_err(RpcError::internal)?;
+        file.write_all(content)
+            .and_then(|()| file.finish())
+            .map_err(RpcError::internal)
     }
 }
 
@@ -123,7 +136,10 @@ impl ReaderKey {
 
     /// Reads an age identity file, which must have exactly one key.
     pub fn parse(text: &str) -> Option<Self> {
-        let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
+        let lines = text
+            .trim_start_matches('\u{feff}')
+            .split(['\n', '\r'])
+            .map(str::trim);
         match Vec::from_iter(lines.filter(|line| !line.is_empty() && !line.starts_with('#')))[..] {
             [line] => decode(line, SECRET).map(Self),
             _ => None,
@@ -131,13 +147,22 @@ impl ReaderKey {
     }
 
     pub(super) fn identity(&self) -> Option<Identity> {
-        bech32::encode_upper::<Bech32>(SECRET, &self.0).ok()?.parse().ok()
+        bech32::encode_upper::<Bech32>(SECRET, &self.0)
+            .ok()?
+            .parse()
+            .ok()
     }
 
     /// Returns the text of an age identity file.
     pub fn to_text(&self) -> String {
-        let secret = self.identity().map(|identity| identity.to_string().expose_secret().to_owned());
-        format!("# public key: {}\n{}\n", self.id(), secret.unwrap_or_default())
+        let secret = self
+            .identity()
+            .map(|identity| identity.to_string().expose_secret().to_owned());
+        format!(
+            "# public key: {}\n{}\n",
+            self.id(),
+            secret.unwrap_or_default()
+        )
     }
 
     /// Returns the public key.
@@ -162,7 +187,10 @@ impl ReaderKey {
 
 pub(super) fn decrypt(identity: &dyn age::Identity, file: &[u8]) -> Option<Vec<u8>> {
     let mut content = Vec::new();
-    let mut stream = age::Decryptor::new_buffered(file).ok()?.decrypt([identity].into_iter()).ok()?;
+    let mut stream = age::Decryptor::new_buffered(file)
+        .ok()?
+        .decrypt([identity].into_iter())
+        .ok()?;
     stream.read_to_end(&mut content).ok().map(|_| content)
 }
 
@@ -174,13 +202,22 @@ mod tests {
     fn only_the_named_readers_decrypt() {
         let validator = KeyFile::of_seed([1; 32]);
         let (one, other) = (ReaderKey::generate(), ReaderKey::of_validator(&validator));
-        let readers =
-            [one.id().to_string().parse().unwrap(), ReaderId::of_validator(&validator.public()).unwrap()];
+        let readers = [
+            one.id().to_string().parse().unwrap(),
+            ReaderId::of_validator(&validator.public()).unwrap(),
+        ];
         let file = ReaderId::encrypt(&readers, b"secret").unwrap();
-        assert!([&one, &other].iter().all(|key| key.decrypt(&file).unwrap() == b"secret"));
+        assert!(
+            [&one, &other]
+                .iter()
+                .all(|key| key.decrypt(&file).unwrap() == b"secret")
+        );
         assert_eq!(ReaderKey::of_account(&validator).decrypt(&file), None);
         assert_eq!(one.decrypt(&file[..file.len() - 1]), None);
-        assert!(ReaderId::new([0; 32]).is_none() && ReaderId::encrypt(&[ReaderId([0; 32])], b"").is_err());
+        assert!(
+            ReaderId::new([0; 32]).is_none()
+                && ReaderId::encrypt(&[ReaderId([0; 32])], b"").is_err()
+        );
         let edited = format!("\u{feff}\r\n{}  \r\n", one.to_text().replace('\n', "\r\n"));
         assert_eq!(ReaderKey::parse(&edited).unwrap().id(), one.id());
         assert!(ReaderKey::parse(&(one.to_text() + &other.to_text())).is_none());

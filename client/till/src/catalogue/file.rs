@@ -56,7 +56,13 @@ impl FromStr for CatalogueColumns {
         let is_taken = |own: usize| {
             names[own] == ROLES[own] && names.iter().filter(|name| **name == ROLES[own]).count() > 1
         };
-        Ok(Self(std::array::from_fn(|own| if is_taken(own) { UNUSED.into() } else { names[own].clone() })))
+        Ok(Self(std::array::from_fn(|own| {
+            if is_taken(own) {
+                UNUSED.into()
+            } else {
+                names[own].clone()
+            }
+        })))
     }
 }
 
@@ -98,7 +104,13 @@ pub struct CatalogueTotals {
 
 /// Returns a cell's text. The word `none` gives an empty text, which removes a value.
 fn removable(text: String) -> Option<String> {
-    (!text.is_empty()).then(|| if text.eq_ignore_ascii_case("none") { String::new() } else { text })
+    (!text.is_empty()).then(|| {
+        if text.eq_ignore_ascii_case("none") {
+            String::new()
+        } else {
+            text
+        }
+    })
 }
 
 /// Puts a cell on one line, with single spaces.
@@ -107,45 +119,93 @@ fn one_line(text: &str) -> Option<String> {
 }
 
 fn items(text: &str) -> impl Iterator<Item = &str> {
-    text.split(['|', ';', '\n']).map(str::trim).filter(|item| !item.is_empty())
+    text.split(['|', ';', '\n'])
+        .map(str::trim)
+        .filter(|item| !item.is_empty())
 }
 
 fn attributes(text: &str) -> Result<Vec<Attribute>, String> {
     let attribute = |item: &str| {
         let (name, value) = item.split_once('=').or_else(|| item.split_once(':'))?;
-        Some(Attribute { name: one_line(name)?, value: one_line(value)? })
+        Some(Attribute {
+            name: one_line(name)?,
+            value: one_line(value)?,
+        })
     };
     items(text)
         .map(|item| {
-            attribute(item).ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted(item)))
+            attribute(item)
+                .ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted(item)))
         })
         .collect()
 }
 
 /// Divides a number by `scale`. Spreadsheets write 2.55 as 2.5499999999999998, so the last decimal may be off by one.
-fn exact<T: TryFrom<i128>>(value: Option<i128>, scale: i128, rule: &str) -> Result<Option<T>, String> {
+fn exact<T: TryFrom<i128>>(
+    value: Option<i128>,
+    scale: i128,
+    rule: &str,
+) -> Result<Option<T>, String> {
     let whole = |value: i128| {
-        T::try_from((value + 1) / scale).ok().filter(|_| value >= 0 && (value + 1) % scale <= 2)
+        T::try_from((value + 1) / scale)
+            .ok()
+            .filter(|_| value >= 0 && (value + 1) % scale <= 2)
     };
-    value.map(|value| whole(value).ok_or_else(|| rule.to_string())).transpose()
+    value
+        .map(|value| whole(value).ok_or_else(|| rule.to_string()))
+        .transpose()
 }
 
 /// Completes a row whose four numbers have been read.
-fn row(fields: [String; 12], [price, stock, limit, days]: [Option<i128>; 4]) -> Result<Row, String> {
-    let [sku, _, _, no_limit, _, product, variant, name, category, attribute_list, description, image] =
-        fields;
-    let limit = exact(limit, COUNT_SCALE, "the limit must be a whole number, or `none`")?;
+fn row(
+    fields: [String; 12],
+    [price, stock, limit, days]: [Option<i128>; 4],
+) -> Result<Row, String> {
+    let [
+        sku,
+        _,
+        _,
+        no_limit,
+        _,
+        product,
+        variant,
+        name,
+        category,
+        attribute_list,
+        description,
+        image,
+    ] = fields;
+    let limit = exact(
+        limit,
+        COUNT_SCALE,
+        "the limit must be a whole number, or `none`",
+    )?;
     let row = Row {
         sku: id("SKU", &sku)?.into(),
-        price: exact(price, PRICE_SCALE, "the price is negative or too large, or has more than 4 decimals")?,
-        stock: exact(stock, COUNT_SCALE, "the stock must be a whole number from 0 to 4294967295")?,
+        price: exact(
+            price,
+            PRICE_SCALE,
+            "the price is negative or too large, or has more than 4 decimals",
+        )?,
+        stock: exact(
+            stock,
+            COUNT_SCALE,
+            "the stock must be a whole number from 0 to 4294967295",
+        )?,
         limit: (!no_limit.is_empty()).then_some(limit),
-        return_days: exact(days, COUNT_SCALE, "the return period must be a whole number of days")?,
+        return_days: exact(
+            days,
+            COUNT_SCALE,
+            "the return period must be a whole number of days",
+        )?,
         product: one_line(id("product", &product)?),
         variant: one_line(&variant).and_then(removable),
         name: one_line(&name),
         category: one_line(&category),
-        attributes: removable(attribute_list).as_deref().map(attributes).transpose()?,
+        attributes: removable(attribute_list)
+            .as_deref()
+            .map(attributes)
+            .transpose()?,
         description: removable(description),
         images: removable(image).map(|text| items(&text).map(Into::into).collect()),
     };
@@ -158,10 +218,24 @@ fn row(fields: [String; 12], [price, stock, limit, days]: [Option<i128>; 4]) -> 
         attributes: row.attributes.clone().unwrap_or_default(),
         return_days: row.return_days.unwrap_or(0),
         description: None,
-        images: row.images.iter().flatten().map(|_| FileHash([0; 32])).collect(),
+        images: row
+            .images
+            .iter()
+            .flatten()
+            .map(|_| FileHash([0; 32]))
+            .collect(),
     };
-    Listing { details, variants: vec![Variant { sku, name, price: row.price, limit, stock: None }] }
-        .check()?;
+    Listing {
+        details,
+        variants: vec![Variant {
+            sku,
+            name,
+            price: row.price,
+            limit,
+            stock: None,
+        }],
+    }
+    .check()?;
     Ok(row)
 }
 
@@ -180,7 +254,13 @@ pub(super) fn read(
     findings: &mut Findings,
 ) -> Result<(Vec<(u64, Row)>, CatalogueTotals), TillError> {
     let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
-    let layout = Layout { names: columns.0.clone(), required: 1, essential: &[0], prose: Some(10), hint };
+    let layout = Layout {
+        names: columns.0.clone(),
+        required: 1,
+        essential: &[0],
+        prose: Some(10),
+        hint,
+    };
     let mut input = input.take(MAX_BYTES);
     let mut raw = Vec::new();
     let mut rows = Rows::open(&mut input, &layout, options)?;
@@ -189,14 +269,30 @@ pub(super) fn read(
     }
     findings.encoding = rows.encoding;
     let bad = &mut findings.bad_rows;
-    let is_renamed = |(column, name): &(usize, &String)| ![ROLES[*column], UNUSED].contains(&name.as_str());
-    if let Some((_, name)) = columns.0.iter().enumerate().filter(is_renamed).find(|(at, _)| !rows.has(*at)) {
-        return Err(invalid(1, format!("the header has no column {}", quoted(name)), "correct --columns"));
+    let is_renamed =
+        |(column, name): &(usize, &String)| ![ROLES[*column], UNUSED].contains(&name.as_str());
+    if let Some((_, name)) = columns
+        .0
+        .iter()
+        .enumerate()
+        .filter(is_renamed)
+        .find(|(at, _)| !rows.has(*at))
+    {
+        return Err(invalid(
+            1,
+            format!("the header has no column {}", quoted(name)),
+            "correct --columns",
+        ));
     }
     let mut notation = Notation::new(options.decimal, ROW_HINT);
-    let mut totals = CatalogueTotals { ignored_columns: rows.ignored(), ..CatalogueTotals::default() };
+    let mut totals = CatalogueTotals {
+        ignored_columns: rows.ignored(),
+        ..CatalogueTotals::default()
+    };
     while let Some(next) = rows.next().transpose() {
-        let Some((line, fields)) = bad.keep(next)? else { continue };
+        let Some((line, fields)) = bad.keep(next)? else {
+            continue;
+        };
         let [sku, .., name, _, _, _, _] = &fields;
         if if sku.is_empty() {
             fields.iter().any(|text| is_total(text))
@@ -209,7 +305,11 @@ pub(super) fn read(
             continue;
         }
         if raw.len() == MAX_ROWS {
-            return Err(invalid(line, format!("the file has more than {MAX_ROWS} rows"), "split it"));
+            return Err(invalid(
+                line,
+                format!("the file has more than {MAX_ROWS} rows"),
+                "split it",
+            ));
         }
         let mut numbers = [None; 4];
         for ((number, text), role) in numbers.iter_mut().zip(&fields[1..]).zip(&ROLES[1..]) {
@@ -222,7 +322,9 @@ pub(super) fn read(
     }
     let mut all = Vec::<(u64, Row)>::new();
     let mut seen = BTreeMap::new();
-    let Some(mark) = bad.keep(notation.mark())? else { return Ok((all, totals)) };
+    let Some(mark) = bad.keep(notation.mark())? else {
+        return Ok((all, totals));
+    };
     for (line, fields, numbers) in raw {
         let row = row(fields, numbers.map(|number| number.map(|both| both[mark])))
             .map_err(|why| invalid(line, why, ROW_HINT));
@@ -230,23 +332,44 @@ pub(super) fn read(
         match all.get(*seen.entry(row.sku.clone()).or_insert(all.len())) {
             Some((_, first)) if *first == row => totals.duplicates += 1,
             Some((first, _)) => {
-                let why = format!("line {first} has the SKU {} with other values", quoted(&row.sku));
+                let why = format!(
+                    "line {first} has the SKU {} with other values",
+                    quoted(&row.sku)
+                );
                 bad.keep::<()>(Err(invalid(line, why, "keep one row per SKU")))?;
             }
             None => {
                 let stock = u64::from(row.stock.unwrap_or(0));
                 (totals.variants, totals.stock) = (totals.variants + 1, totals.stock + stock);
-                totals.stock_value =
-                    totals.stock_value.saturating_add(stock.saturating_mul(row.price.unwrap_or(0)));
+                totals.stock_value = totals
+                    .stock_value
+                    .saturating_add(stock.saturating_mul(row.price.unwrap_or(0)));
                 all.push((line, row));
             }
         }
     }
-    findings.preview.extend(all.iter().take(PREVIEW).map(|(line, Row { sku, name, price, .. })| {
-        let name = name.as_ref().map(|name| format!(", name {name:?}")).unwrap_or_default();
-        let price =
-            price.map(|price| format!(", price {}", crate::amount::show(i128::from(price) * PRICE_SCALE)));
-        format!("line {line}: SKU {sku:?}{name}{}", price.unwrap_or_default())
-    }));
+    findings.preview.extend(all.iter().take(PREVIEW).map(
+        |(
+            line,
+            Row {
+                sku, name, price, ..
+            },
+        )| {
+            let name = name
+                .as_ref()
+                .map(|name| format!(", name {name:?}"))
+                .unwrap_or_default();
+            let price = price.map(|price| {
+                format!(
+                    ", price {}",
+                    crate::amount::show(i128::from(price) * PRICE_SCALE)
+                )
+            });
+            format!(
+                "line {line}: SKU {sku:?}{name}{}",
+                price.unwrap_or_default()
+            )
+        },
+    ));
     Ok((all, totals))
 }

@@ -25,7 +25,21 @@ pub fn image_type(bytes: &[u8]) -> Option<&'static str> {
         [0x89, b'P', b'N', b'G', ..] => Some("image/png"),
         [0xff, 0xd8, 0xff, ..] => Some("image/jpeg"),
         [b'G', b'I', b'F', b'8', ..] => Some("image/gif"),
-        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some("image/webp"),
+        [
+            b'R',
+            b'I',
+            b'F',
+            b'F',
+            _,
+            _,
+            _,
+            _,
+            b'W',
+            b'E',
+            b'B',
+            b'P',
+            ..,
+        ] => Some("image/webp"),
         _ => None,
     }
 }
@@ -44,28 +58,39 @@ impl Cell<'_> {
 
     /// Only images below `directory` are read, so a supplier's catalogue cannot publish another file of this machine.
     fn content(self, line: u64, directory: Option<&Path>) -> Result<Vec<u8>, TillError> {
-        let bad = |why: &str| invalid(line, format!("the image {} {why}", quoted(self.text)), ROW_HINT);
+        let bad = |why: &str| {
+            invalid(
+                line,
+                format!("the image {} {why}", quoted(self.text)),
+                ROW_HINT,
+            )
+        };
         if !self.is_image {
             let fits = self.text.len() as u64 <= MAX_DESCRIPTION_BYTES;
             return fits
                 .then(|| self.text.clone().into())
                 .ok_or_else(|| invalid(line, "the description has more than 64 KiB", ROW_HINT));
         }
-        let directory = directory.ok_or_else(|| bad("is not a CID; `wmall mall import` can upload files"))?;
+        let directory =
+            directory.ok_or_else(|| bad("is not a CID; `wmall mall import` can upload files"))?;
         let relative = PathBuf::from(self.text.replace('\\', "/"));
-        let is_below =
-            relative.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+        let is_below = relative
+            .components()
+            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
         let path = directory.join(relative);
         if !is_below {
             return Err(bad("needs a relative path below the catalogue's directory"));
         }
         if !path.is_file() {
-            return Err(bad("does not exist in the catalogue's directory, and is not a CID"));
+            return Err(bad(
+                "does not exist in the catalogue's directory, and is not a CID",
+            ));
         }
         let mut bytes = Vec::new();
-        let read =
-            std::fs::File::open(path).and_then(|file| file.take(MAX_IMAGE_BYTES + 1).read_to_end(&mut bytes));
-        let is_small = read.map_err(|why| bad(&format!("cannot be read: {why}")))? as u64 <= MAX_IMAGE_BYTES;
+        let read = std::fs::File::open(path)
+            .and_then(|file| file.take(MAX_IMAGE_BYTES + 1).read_to_end(&mut bytes));
+        let is_small =
+            read.map_err(|why| bad(&format!("cannot be read: {why}")))? as u64 <= MAX_IMAGE_BYTES;
         image_type(&bytes)
             .filter(|_| is_small)
             .map(|_| bytes)
@@ -77,9 +102,18 @@ impl Cell<'_> {
 fn cells(rows: &[(u64, Row)]) -> BTreeMap<Cell<'_>, u64> {
     let mut all = BTreeMap::new();
     for (line, row) in rows.iter().rev() {
-        let description =
-            row.description.iter().filter(|text| !text.is_empty()).map(|text| Cell { is_image: false, text });
-        let images = row.images.iter().flatten().map(|text| Cell { is_image: true, text });
+        let description = row
+            .description
+            .iter()
+            .filter(|text| !text.is_empty())
+            .map(|text| Cell {
+                is_image: false,
+                text,
+            });
+        let images = row.images.iter().flatten().map(|text| Cell {
+            is_image: true,
+            text,
+        });
         all.extend(description.chain(images).map(|cell| (cell, *line)));
     }
     all
@@ -87,8 +121,12 @@ fn cells(rows: &[(u64, Row)]) -> BTreeMap<Cell<'_>, u64> {
 
 /// Checks all descriptions and images. Returns whether any must be stored.
 pub(super) fn check(rows: &[(u64, Row)], directory: Option<&Path>) -> Result<bool, TillError> {
-    let mut new = cells(rows).into_iter().filter(|(cell, _)| cell.id().is_none());
-    new.try_fold(false, |_, (cell, line)| cell.content(line, directory).map(|_| true))
+    let mut new = cells(rows)
+        .into_iter()
+        .filter(|(cell, _)| cell.id().is_none());
+    new.try_fold(false, |_, (cell, line)| {
+        cell.content(line, directory).map(|_| true)
+    })
 }
 
 async fn store(
@@ -105,9 +143,14 @@ async fn store(
     // The name follows from the content, so a new version does not replace a file that the ledger still cites.
     let bytes = cell.content(line, directory)?;
     let name = format!("products/{}", blake3::hash(&bytes)).parse().ok();
-    let options = PutOptions { object: name.map(|name| (bucket.clone(), name)), ..PutOptions::default() };
+    let options = PutOptions {
+        object: name.map(|name| (bucket.clone(), name)),
+        ..PutOptions::default()
+    };
     let stored = client.put(&mut bytes.as_slice(), &options).await;
-    stored.map(|stored| FileHash(stored.id.0)).map_err(|source| TillError::Store { line, source })
+    stored
+        .map(|stored| FileHash(stored.id.0))
+        .map_err(|source| TillError::Store { line, source })
 }
 
 /// Stores the descriptions and images that are not CIDs, and returns the ids of all.
@@ -117,11 +160,22 @@ pub(super) async fn upload(
     directory: Option<&Path>,
 ) -> Result<Files, TillError> {
     let (cells, mut files) = (cells(rows), Files::default());
-    let uploads =
-        Vec::from_iter(cells.iter().map(|(cell, line)| Box::pin(store(target, directory, (*cell, *line)))));
-    let ids: Vec<_> = stream::iter(uploads).buffered(CONCURRENT_UPLOADS).try_collect().await?;
+    let uploads = Vec::from_iter(
+        cells
+            .iter()
+            .map(|(cell, line)| Box::pin(store(target, directory, (*cell, *line)))),
+    );
+    let ids: Vec<_> = stream::iter(uploads)
+        .buffered(CONCURRENT_UPLOADS)
+        .try_collect()
+        .await?;
     for (Cell { is_image, text }, id) in cells.into_keys().zip(ids) {
-        (if is_image { &mut files.images } else { &mut files.descriptions }).insert(text.clone(), id);
+        (if is_image {
+            &mut files.images
+        } else {
+            &mut files.descriptions
+        })
+        .insert(text.clone(), id);
     }
     Ok(files)
 }

@@ -66,8 +66,15 @@ impl Catalogue {
         mark: Option<DecimalMark>,
         directory: Option<PathBuf>,
     ) -> Result<Self, TillError> {
-        let catalogue =
-            Self::inspect(input, columns, &FileOptions { decimal: mark, ..Default::default() }, directory)?;
+        let catalogue = Self::inspect(
+            input,
+            columns,
+            &FileOptions {
+                decimal: mark,
+                ..Default::default()
+            },
+            directory,
+        )?;
         catalogue.findings.bad_rows.check().map(|()| catalogue)
     }
 
@@ -84,8 +91,17 @@ impl Catalogue {
     ) -> Result<Self, TillError> {
         let mut findings = Findings::default();
         let (rows, totals) = file::read(input, columns, options, &mut findings)?;
-        let needs_store = findings.bad_rows.keep(media::check(&rows, directory.as_deref()))?.unwrap_or(false);
-        Ok(Self { rows, directory, totals, needs_store, findings })
+        let needs_store = findings
+            .bad_rows
+            .keep(media::check(&rows, directory.as_deref()))?
+            .unwrap_or(false);
+        Ok(Self {
+            rows,
+            directory,
+            totals,
+            needs_store,
+            findings,
+        })
     }
 
     /// Checks the rows against the shop's `current` catalogue.
@@ -97,7 +113,10 @@ impl Catalogue {
         self.findings.bad_rows.check()?;
         let mut listed = current.iter().flat_map(|offer| &offer.product.skus);
         if let Some(sku) = listed.find(|sku| self.totals.skipped.contains(sku)) {
-            let why = format!("the row of the listed SKU {} looks like a spreadsheet's totals", quoted(sku));
+            let why = format!(
+                "the row of the listed SKU {} looks like a spreadsheet's totals",
+                quoted(sku)
+            );
             return Err(invalid(1, why, "give its name in the column `name`"));
         }
         plan(&self.rows, current, &Files::default()).map(drop)

@@ -22,12 +22,21 @@ fn agreed<T: PartialEq + Clone>(
     what: &str,
     cell: fn(&Row) -> &Option<T>,
 ) -> Result<Option<T>, TillError> {
-    let mut given = rows.iter().filter_map(|(line, row)| Some((*line, cell(row).as_ref()?)));
-    let Some((first, value)) = given.next() else { return Ok(None) };
+    let mut given = rows
+        .iter()
+        .filter_map(|(line, row)| Some((*line, cell(row).as_ref()?)));
+    let Some((first, value)) = given.next() else {
+        return Ok(None);
+    };
     match given.find(|(_, other)| *other != value) {
         Some((line, _)) => {
-            let hint = "give it in one row of the product, and put what differs in the column `variant`";
-            Err(invalid(line, format!("line {first} gives the same product another {what}"), hint))
+            let hint =
+                "give it in one row of the product, and put what differs in the column `variant`";
+            Err(invalid(
+                line,
+                format!("line {first} gives the same product another {what}"),
+                hint,
+            ))
         }
         None => Ok(Some(value.clone())),
     }
@@ -39,13 +48,20 @@ fn details(
     known: Option<&Details>,
     files: &Files,
 ) -> Result<Details, TillError> {
-    let unnamed =
-        || invalid(rows[0].0, format!("the product {} is new, and has no name", quoted(code)), ROW_HINT);
+    let unnamed = || {
+        invalid(
+            rows[0].0,
+            format!("the product {} is new, and has no name", quoted(code)),
+            ROW_HINT,
+        )
+    };
     let description = agreed(rows, "description", |row| &row.description)?
         .map(|text| files.descriptions.get(&text).copied());
     let images = agreed(rows, "image", |row| &row.images)?;
     let images = images.map(|all| {
-        all.iter().map(|name| files.images.get(name).copied().unwrap_or(FileHash([0; 32]))).collect()
+        all.iter()
+            .map(|name| files.images.get(name).copied().unwrap_or(FileHash([0; 32])))
+            .collect()
     });
     Ok(Details {
         code: code.into(),
@@ -60,12 +76,17 @@ fn details(
         return_days: agreed(rows, "return period", |row| &row.return_days)?
             .unwrap_or(known.map_or(DEFAULT_RETURN_DAYS, |known| known.return_days)),
         description: description.unwrap_or(known.and_then(|known| known.description)),
-        images: images.or(known.map(|known| known.images.clone())).unwrap_or_default(),
+        images: images
+            .or(known.map(|known| known.images.clone()))
+            .unwrap_or_default(),
     })
 }
 
 /// Returns a row's variant, and whether it differs from the listed one.
-fn variant((line, row): &(u64, Row), known: Option<&OfferedVariant>) -> Result<(Variant, bool), TillError> {
+fn variant(
+    (line, row): &(u64, Row),
+    known: Option<&OfferedVariant>,
+) -> Result<(Variant, bool), TillError> {
     if known.is_none() && row.price.is_none() {
         return Err(invalid(
             *line,
@@ -75,15 +96,22 @@ fn variant((line, row): &(u64, Row), known: Option<&OfferedVariant>) -> Result<(
     }
     let variant = Variant {
         sku: row.sku.clone(),
-        name: row.variant.clone().or(known.map(|known| known.name.clone())).unwrap_or_default(),
+        name: row
+            .variant
+            .clone()
+            .or(known.map(|known| known.name.clone()))
+            .unwrap_or_default(),
         // `known` is unproven, so its price must never be signed.
         price: row.price,
         limit: row.limit.unwrap_or(known.and_then(|known| known.limit)),
         stock: row.stock,
     };
     let is_same = known.is_some_and(|known| {
-        let has_stock =
-            |units| known.stock.is_some_and(|stock| stock.on_hand() == u64::from(units).max(stock.reserved));
+        let has_stock = |units| {
+            known
+                .stock
+                .is_some_and(|stock| stock.on_hand() == u64::from(units).max(stock.reserved))
+        };
         (&known.name, known.limit) == (&variant.name, variant.limit)
             && row.price.is_none_or(|price| price == known.price)
             && row.stock.is_none_or(has_stock)
@@ -98,18 +126,32 @@ pub(super) fn plan(
     current: &[Offer],
     files: &Files,
 ) -> Result<(Vec<(u64, Listing)>, u64), TillError> {
-    let by_code = BTreeMap::from_iter(current.iter().map(|offer| (&offer.product.details.code, offer)));
-    let by_sku =
-        BTreeMap::from_iter(current.iter().flat_map(|offer| {
-            offer.variants.iter().map(|one| (&one.sku, (&offer.product.details.code, one)))
-        }));
+    let by_code = BTreeMap::from_iter(
+        current
+            .iter()
+            .map(|offer| (&offer.product.details.code, offer)),
+    );
+    let by_sku = BTreeMap::from_iter(current.iter().flat_map(|offer| {
+        offer
+            .variants
+            .iter()
+            .map(|one| (&one.sku, (&offer.product.details.code, one)))
+    }));
     let mut products = BTreeMap::<&String, Vec<&(u64, Row)>>::new();
     for entry @ (line, row) in rows {
         let listed = by_sku.get(&row.sku).map(|(code, _)| *code);
         let code = row.product.as_ref().or(listed).unwrap_or(&row.sku);
         if let Some(other) = listed.filter(|other| *other != code) {
-            let why = format!("the SKU {} is listed under the product {}", quoted(&row.sku), quoted(other));
-            return Err(invalid(*line, why, "to move it, first run `wmall mall delist`"));
+            let why = format!(
+                "the SKU {} is listed under the product {}",
+                quoted(&row.sku),
+                quoted(other)
+            );
+            return Err(invalid(
+                *line,
+                why,
+                "to move it, first run `wmall mall delist`",
+            ));
         }
         products.entry(code).or_default().push(entry);
     }
@@ -117,16 +159,25 @@ pub(super) fn plan(
     for (code, rows) in products {
         let (known, line) = (by_code.get(code).map(|offer| &offer.product), rows[0].0);
         let details = details(code, &rows, known.map(|known| &known.details), files)?;
-        let variants =
-            rows.iter().map(|entry| variant(entry, by_sku.get(&entry.1.sku).map(|(_, known)| *known)));
+        let variants = rows
+            .iter()
+            .map(|entry| variant(entry, by_sku.get(&entry.1.sku).map(|(_, known)| *known)));
         let (variants, changes): (Vec<_>, Vec<_>) = variants.collect::<Result<_, _>>()?;
-        let new = variants.iter().filter(|variant| !by_sku.contains_key(&variant.sku)).count();
+        let new = variants
+            .iter()
+            .filter(|variant| !by_sku.contains_key(&variant.sku))
+            .count();
         if known.map_or(0, |known| known.skus.len()) + new > MAX_VARIANTS {
-            let why = format!("the product {} would have more than {MAX_VARIANTS} variants", quoted(code));
+            let why = format!(
+                "the product {} would have more than {MAX_VARIANTS} variants",
+                quoted(code)
+            );
             return Err(invalid(line, why, "split it into several products"));
         }
         let listing = Listing { details, variants };
-        listing.check().map_err(|rule| invalid(line, rule, ROW_HINT))?;
+        listing
+            .check()
+            .map_err(|rule| invalid(line, rule, ROW_HINT))?;
         if changes.contains(&true) || known.is_none_or(|known| known.details != listing.details) {
             listings.push((line, listing));
         } else {

@@ -15,8 +15,14 @@ fn profile(name: &str) -> Profile {
 fn inspect(file: &[u8], change: impl FnOnce(&mut ExportOptions)) -> Result<Export, String> {
     let mut options = ExportOptions::default();
     change(&mut options);
-    let export = Export::inspect(file, &options, "1".parse().unwrap()).map_err(|why| why.to_string())?;
-    export.findings.bad_rows.check().map_err(|why| why.to_string()).map(|()| export)
+    let export =
+        Export::inspect(file, &options, "1".parse().unwrap()).map_err(|why| why.to_string())?;
+    export
+        .findings
+        .bad_rows
+        .check()
+        .map_err(|why| why.to_string())
+        .map(|()| export)
 }
 
 fn net(file: &str, change: impl FnOnce(&mut ExportOptions)) -> Result<i64, String> {
@@ -32,30 +38,63 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
             .map(|export| export.findings.preview)
     };
     for (encoding, member, note) in [
-        (GBK, "金卡", "明前特级杭州西湖龙井绿茶，高山春季手工炒制罐装礼盒"),
-        (BIG5, "金卡", "台灣高山烏龍茶禮盒，春季手工採收，適合送給長輩"),
-        (SHIFT_JIS, "会員", "静岡県産の緑茶とほうじ茶のギフトセット、送料無料です"),
-        (WINDOWS_1251, "Иван", "Зелёный чай высшего сорта в подарочной упаковке, большая пачка"),
+        (
+            GBK,
+            "金卡",
+            "明前特级杭州西湖龙井绿茶，高山春季手工炒制罐装礼盒",
+        ),
+        (
+            BIG5,
+            "金卡",
+            "台灣高山烏龍茶禮盒，春季手工採收，適合送給長輩",
+        ),
+        (
+            SHIFT_JIS,
+            "会員",
+            "静岡県産の緑茶とほうじ茶のギフトセット、送料無料です",
+        ),
+        (
+            WINDOWS_1251,
+            "Иван",
+            "Зелёный чай высшего сорта в подарочной упаковке, большая пачка",
+        ),
     ] {
         let short = format!("reference,member,amount,note\n1,{member},20\n");
         let long = format!("{short}2,7,5,{note}\n");
-        assert_eq!(read(&encoding.encode(&long).0, ""), read(long.as_bytes(), ""));
+        assert_eq!(
+            read(&encoding.encode(&long).0, ""),
+            read(long.as_bytes(), "")
+        );
         let encoded = encoding.encode(&short).0;
-        assert!(read(&encoded, "").unwrap_err().contains("encoding is uncertain"));
-        assert_eq!(read(&encoded, encoding.name()), read(short.as_bytes(), ""));
-        assert!(read(&encoded, "utf-8").unwrap_err().contains("not valid UTF-8"));
         assert!(
-            read(&[&encoding.encode(&long).0, "3,银卡,5\n".as_bytes()].concat(), "")
+            read(&encoded, "")
                 .unwrap_err()
-                .contains("some lines are UTF-8")
+                .contains("encoding is uncertain")
+        );
+        assert_eq!(read(&encoded, encoding.name()), read(short.as_bytes(), ""));
+        assert!(
+            read(&encoded, "utf-8")
+                .unwrap_err()
+                .contains("not valid UTF-8")
+        );
+        assert!(
+            read(
+                &[&encoding.encode(&long).0, "3,银卡,5\n".as_bytes()].concat(),
+                ""
+            )
+            .unwrap_err()
+            .contains("some lines are UTF-8")
         );
     }
     assert!(
-        read(&GBK.encode("reference,member,amount\n1,谢伟,5").0, "").unwrap_err().contains("\"谢伟\" in GBK")
+        read(&GBK.encode("reference,member,amount\n1,谢伟,5").0, "")
+            .unwrap_err()
+            .contains("\"谢伟\" in GBK")
     );
-    let named = inspect(&GBK.encode("单号,会员,amount\n1,金卡,5元").0, |options| {
-        options.columns = "reference=单号,member=会员".parse().unwrap()
-    });
+    let named = inspect(
+        &GBK.encode("单号,会员,amount\n1,金卡,5元").0,
+        |options| options.columns = "reference=单号,member=会员".parse().unwrap(),
+    );
     assert!(named.unwrap().findings.preview[0].contains("金卡"));
 }
 
@@ -76,22 +115,40 @@ fn a_text_in_a_legacy_encoding_is_decoded_exactly_or_rejected() {
             assert_eq!(decode(start).as_deref().unwrap_or(start), start);
         }
     }
-    assert!(crate::decode_text(&GBK.encode("杭州").0).unwrap_err().to_string().contains("uncertain"));
-    assert!(crate::decode_text(b"\x89PNG\r\n\x1a\n\0\0").unwrap_err().to_string().contains("not a text"));
+    assert!(
+        crate::decode_text(&GBK.encode("杭州").0)
+            .unwrap_err()
+            .to_string()
+            .contains("uncertain")
+    );
+    assert!(
+        crate::decode_text(b"\x89PNG\r\n\x1a\n\0\0")
+            .unwrap_err()
+            .to_string()
+            .contains("not a text")
+    );
 }
 
 #[test]
 fn a_workbook_gives_the_sales_of_its_csv() {
     let workbook_with = |member: &str, merged: &str| {
         let text = |at, text| format!(r#"<c r="{at}" t="inlineStr"><is><t>{text}</t></is></c>"#);
-        let header = [text("B1", "reference"), text("C1", "member"), text("D1", "amount")].concat();
+        let header = [
+            text("B1", "reference"),
+            text("C1", "member"),
+            text("D1", "amount"),
+        ]
+        .concat();
         let row = |at, reference, amount| {
             format!(
                 r#"<row r="{at}">{reference}<c r="C{at}" s="1">{member}</c><c r="D{at}"><v>{amount}</v></c></row>"#
             )
         };
-        let rows =
-            [row(2, text("B2", "销1"), "2.9999999999999996"), row(4, text("B4", "b"), "1.234")].concat();
+        let rows = [
+            row(2, text("B2", "销1"), "2.9999999999999996"),
+            row(4, text("B4", "b"), "1.234"),
+        ]
+        .concat();
         let kind = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
         let link = |to, target| {
             format!(
@@ -122,12 +179,31 @@ fn a_workbook_gives_the_sales_of_its_csv() {
     let read = |file: &[u8]| inspect(file, |_| ()).map(|export| export.findings.preview);
     let workbook = |member| workbook_with(&format!("<v>{member}</v>"), "E2:E4");
     assert!(read(&workbook("42")).unwrap()[0].contains("\"0042\""));
-    assert!(read(&workbook_with("<v>1</v>", "C2:C3")).unwrap_err().contains("merged"));
-    assert!(read(&workbook_with("<f>A1</f><v/>", "E2:E4")).unwrap_err().contains("formula"));
+    assert!(
+        read(&workbook_with("<v>1</v>", "C2:C3"))
+            .unwrap_err()
+            .contains("merged")
+    );
+    assert!(
+        read(&workbook_with("<f>A1</f><v/>", "E2:E4"))
+            .unwrap_err()
+            .contains("formula")
+    );
     let csv = "reference,member,amount\n销1,13800138000,3.00\n\nb,13800138000,1.234";
-    assert_eq!(read(&workbook("1.3800138E10")).unwrap(), read(csv.as_bytes()).unwrap());
-    assert!(read(&workbook("6222021234567890000")).unwrap_err().contains("rounded"));
-    assert!(read(&workbook("1")[..200]).unwrap_err().contains("not a readable xlsx"));
+    assert_eq!(
+        read(&workbook("1.3800138E10")).unwrap(),
+        read(csv.as_bytes()).unwrap()
+    );
+    assert!(
+        read(&workbook("6222021234567890000"))
+            .unwrap_err()
+            .contains("rounded")
+    );
+    assert!(
+        read(&workbook("1")[..200])
+            .unwrap_err()
+            .contains("not a readable xlsx")
+    );
 }
 
 #[test]
@@ -137,15 +213,31 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
         (items, "", Err("differs in another column")),
         (items, "sum", Ok(12)),
         (items, "once", Ok(4)),
-        ("1,,0.60\n1,7,0.60\n1,7,9,void\n1,7,5,refunded\n2,,8", "sum", Ok(1)),
+        (
+            "1,,0.60\n1,7,0.60\n1,7,9,void\n1,7,5,refunded\n2,,8",
+            "sum",
+            Ok(1),
+        ),
         ("1,7,4\n1,8,4", "sum", Err("another member")),
         ("1,7,5,Refund,a\n1,,-5,Refund,b\n1,7,20,Sale", "", Ok(10)),
-        ("1,7,30,paid\n2,7,500,Refunded\n3,8,70,已作废\n4,8,9,pending\n2,7,500,refund", "", Ok(30)),
-        ("1,7,30,refunded\n2,7,-10", "", Err("may repeat the one that line 2")),
+        (
+            "1,7,30,paid\n2,7,500,Refunded\n3,8,70,已作废\n4,8,9,pending\n2,7,500,refund",
+            "",
+            Ok(30),
+        ),
+        (
+            "1,7,30,refunded\n2,7,-10",
+            "",
+            Err("may repeat the one that line 2"),
+        ),
         ("1,7,30,void\n2,7,30,refund", "", Err("may repeat")),
         ("1,7,30,void\n2,7,-10\n3,8,10,refunded", "", Ok(-10)),
         ("1,7,30,partially_refunded", "", Err("partly refunded")),
-        ("1,7,10\n2,0,20\n3,#N/A,30\n4,散客,1\n合 计：,2,60\n,3,60,,Total", "", Ok(10)),
+        (
+            "1,7,10\n2,0,20\n3,#N/A,30\n4,散客,1\n合 计：,2,60\n,3,60,,Total",
+            "",
+            Ok(10),
+        ),
         ("1,#REF!,10", "", Err("spreadsheet's error")),
         ("1,7,HK$25.50\n2,7,-HK$5", "", Ok(20)),
         ("1,7,\"R$ 1.234,50\"", "", Ok(1234)),
@@ -155,18 +247,32 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
         ("1,7,１２．５\n2,--,9", "", Ok(12)),
         ("1,7,5k", "", Err("not a number")),
     ] {
-        let found = net(&format!("reference,member,amount,status,item\n{rows}"), |options| {
-            options.lines = lines.parse().ok()
-        });
+        let found = net(
+            &format!("reference,member,amount,status,item\n{rows}"),
+            |options| options.lines = lines.parse().ok(),
+        );
         match expected {
             Ok(points) => assert_eq!(found, Ok(points), "{rows}"),
-            Err(cause) => assert!(found.as_ref().is_err_and(|why| why.contains(cause)), "{rows}: {found:?}"),
+            Err(cause) => assert!(
+                found.as_ref().is_err_and(|why| why.contains(cause)),
+                "{rows}: {found:?}"
+            ),
         }
     }
-    assert_eq!(net("reference,member,amount,状态,原单号\n1,7,80,,\n2,7,50,退款成功,1", |_| ()), Ok(30));
+    assert_eq!(
+        net(
+            "reference,member,amount,状态,原单号\n1,7,80,,\n2,7,50,退款成功,1",
+            |_| ()
+        ),
+        Ok(30)
+    );
     let file = b"reference,member,amount\n1,7,5\n1,7,6\n2,7,x\n3,7,5,5\n4,7,5\n,7,5";
-    let export = Export::inspect(&file[..], &ExportOptions::default(), "1".parse().unwrap()).unwrap();
-    assert_eq!(Vec::from_iter(export.findings.bad_rows.rows.iter().map(|row| row.line)), [3, 4, 5, 7]);
+    let export =
+        Export::inspect(&file[..], &ExportOptions::default(), "1".parse().unwrap()).unwrap();
+    assert_eq!(
+        Vec::from_iter(export.findings.bad_rows.rows.iter().map(|row| row.line)),
+        [3, 4, 5, 7]
+    );
 }
 
 #[test]
@@ -185,13 +291,24 @@ fn the_built_in_profiles_read_their_exports() {
             "Payment ID,Customer ID,Total Collected,Event Type,Transaction Status\nP,C,-$5.00,Refund,Complete\nP,C,$25.00,Payment,Complete",
         ),
     ] {
-        assert_eq!(net(file, |options| options.profile = profile(name)), Ok(20), "{name}");
+        assert_eq!(
+            net(file, |options| options.profile = profile(name)),
+            Ok(20),
+            "{name}"
+        );
     }
     for (file, cause) in [
-        ("id,status,customer_id,total\n1,shipped,7,5", "do not list \"shipped\""),
+        (
+            "id,status,customer_id,total\n1,shipped,7,5",
+            "do not list \"shipped\"",
+        ),
         ("id,customer_id,total\n1,7,5", "no column \"status\""),
     ] {
-        assert!(net(file, |options| options.profile = profile("woocommerce")).unwrap_err().contains(cause));
+        assert!(
+            net(file, |options| options.profile = profile("woocommerce"))
+                .unwrap_err()
+                .contains(cause)
+        );
     }
 }
 
@@ -210,11 +327,14 @@ fn the_built_in_profiles_read_their_webhooks() {
     let mut headers = axum::http::HeaderMap::new();
     headers.insert(
         "x-square-hmacsha256-signature",
-        "2kRE5qRU2tR+tBGlDwMEw2avJ7QM4ikPYD/PJ3bd9Og=".parse().unwrap(),
+        "2kRE5qRU2tR+tBGlDwMEw2avJ7QM4ikPYD/PJ3bd9Og="
+            .parse()
+            .unwrap(),
     );
     assert_eq!(
-        [r#"{"hello":"world"}"#, "{}"]
-            .map(|body| webhook("square").authenticate(&headers, body.as_bytes()).is_ok()),
+        [r#"{"hello":"world"}"#, "{}"].map(|body| webhook("square")
+            .authenticate(&headers, body.as_bytes())
+            .is_ok()),
         [true, false]
     );
 
@@ -232,30 +352,58 @@ fn the_built_in_profiles_read_their_webhooks() {
     };
     let square = |currency, refunded: Value| {
         let payment = json!({ "id": "P", "customer_id": "C", "status": "COMPLETED", "total_money": { "amount": 3000, "currency": currency }, "refunded_money": refunded });
-        ("square", json!({ "data": { "type": "payment", "object": { "payment": payment } } }))
+        (
+            "square",
+            json!({ "data": { "type": "payment", "object": { "payment": payment } } }),
+        )
     };
     for ((name, body), expected) in [
         (woo("processing", 7, json!([])), Some((30, None))),
         (
-            woo("completed", 7, json!([{ "total": "-4.50" }, { "total": "-5.50" }])),
+            woo(
+                "completed",
+                7,
+                json!([{ "total": "-4.50" }, { "total": "-5.50" }]),
+            ),
             Some((30, Some(Leaves(20)))),
         ),
         (woo("cancelled", 7, json!([])), Some((0, Some(Leaves(0))))),
         (woo("pending", 7, json!([])), None),
         (woo("completed", 0, json!([])), None),
-        (shopify("partially_refunded", "20.00", false), Some((30, Some(Leaves(20))))),
-        (shopify("refunded", "30.00", false), Some((30, Some(Leaves(0))))),
+        (
+            shopify("partially_refunded", "20.00", false),
+            Some((30, Some(Leaves(20)))),
+        ),
+        (
+            shopify("refunded", "30.00", false),
+            Some((30, Some(Leaves(0)))),
+        ),
         (shopify("paid", "30.00", true), None),
-        (square("USD", json!({ "amount": 1000 })), Some((30, Some(Leaves(20))))),
+        (
+            square("USD", json!({ "amount": 1000 })),
+            Some((30, Some(Leaves(20)))),
+        ),
         (square("JPY", Value::Null), Some((3000, None))),
         (("square", json!({ "data": { "type": "refund" } })), None),
         (
-            ("default", json!({ "reference": "r", "member": null, "amount": -5, "refund_of": "s" })),
-            Some((-5, Some(Refund::Of { sale: Some("s".into()), ordinal: 1 }))),
+            (
+                "default",
+                json!({ "reference": "r", "member": null, "amount": -5, "refund_of": "s" }),
+            ),
+            Some((
+                -5,
+                Some(Refund::Of {
+                    sale: Some("s".into()),
+                    ordinal: 1,
+                }),
+            )),
         ),
     ] {
         assert_eq!(
-            webhook(name).parse(body.to_string().as_bytes()).unwrap().map(|sale| (sale.points, sale.refund)),
+            webhook(name)
+                .parse(body.to_string().as_bytes())
+                .unwrap()
+                .map(|sale| (sale.points, sale.refund)),
             expected,
             "{body}"
         );

@@ -27,7 +27,9 @@ use self::policy::{DEAD_RATIO_DEFAULT, Sealed, Unprofitable, min_dead_ratio, pic
 use super::bad_piece::must_stay;
 use super::index::{IndexEntry, IndexReader, PieceState};
 use super::index_writer::{IndexOp, Move};
-use super::piece::{Entry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length};
+use super::piece::{
+    Entry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length,
+};
 use super::stats::DiskStats;
 
 /// Maximum number of bytes copied in one batch.
@@ -83,7 +85,9 @@ pub(super) enum SkipReason {
     Retire(std::io::Error),
     #[error("the segment still holds live data")]
     StillWanted,
-    #[error("the segment holds many tombstones that are needed until the oldest segment is compacted")]
+    #[error(
+        "the segment holds many tombstones that are needed until the oldest segment is compacted"
+    )]
     OldestFirst(u64),
     #[error("the segment's garbage ratio is only {0}")]
     Unprofitable(f64),
@@ -148,8 +152,11 @@ impl Compactor {
                         %error, disk = %self.name, segment,
                         "failed to compact a segment; will retry later"
                     );
-                    let pause =
-                        if matches!(error, SkipReason::Bad) { BAD_PIECE_RETRY_DELAY } else { RETRY_DELAY };
+                    let pause = if matches!(error, SkipReason::Bad) {
+                        BAD_PIECE_RETRY_DELAY
+                    } else {
+                        RETRY_DELAY
+                    };
                     self.given_up.push((segment, Instant::now() + pause));
                 }
             }
@@ -168,17 +175,28 @@ impl Compactor {
         let of = |number: u64| live.get(&number).copied().unwrap_or(0);
         let sealed = |&number: &u64| {
             let size = self.journal.segment_bytes(number).unwrap_or(0);
-            Sealed { number, size, live_bytes: of(number) }
+            Sealed {
+                number,
+                size,
+                live_bytes: of(number),
+            }
         };
         let segments: Vec<Sealed> = segments.iter().map(sealed).collect();
         if let Some(first) = self.first.take() {
-            return segments.iter().find(|s| s.number == first).map(|s| (*s, 0.0));
+            return segments
+                .iter()
+                .find(|s| s.number == first)
+                .map(|s| (*s, 0.0));
         }
         let used = segments.iter().map(|s| s.size).sum::<u64>() + of(newest);
         let least = min_dead_ratio(used as f64 / self.room.max(1) as f64, self.stats.full());
-        let candidates: Vec<Sealed> = segments.into_iter().filter(|s| !self.is_given_up(s.number)).collect();
+        let candidates: Vec<Sealed> = segments
+            .into_iter()
+            .filter(|s| !self.is_given_up(s.number))
+            .collect();
         let oldest = self.oldest();
-        pick_segment(&candidates, oldest, &mut self.unprofitable, least).map(|segment| (segment, least))
+        pick_segment(&candidates, oldest, &mut self.unprofitable, least)
+            .map(|segment| (segment, least))
     }
 
     fn is_given_up(&self, segment: u64) -> bool {
@@ -203,9 +221,15 @@ impl Compactor {
         // needlessly.
         carried.sort_by_key(|carried| !matches!(carried, Carried::Piece(..)));
         let oldest = self.oldest();
-        let stones = carried.iter().filter(|c| matches!(c, Carried::Tombstone(_))).count() as u64;
+        let stones = carried
+            .iter()
+            .filter(|c| matches!(c, Carried::Tombstone(_)))
+            .count() as u64;
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
-        let (garbage, stones) = (garbage as f64 / size, (stones * TOMBSTONE_BYTES) as f64 / size);
+        let (garbage, stones) = (
+            garbage as f64 / size,
+            (stones * TOMBSTONE_BYTES) as f64 / size,
+        );
         // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
         if segment != oldest && stones > 0.25 && garbage + stones >= least.max(DEAD_RATIO_DEFAULT) {
             return Err(SkipReason::OldestFirst(oldest));
@@ -224,8 +248,15 @@ impl Compactor {
             (batch, rest) = rest.split_at(batch_length(rest));
             let started = Instant::now();
             self.carry(batch)?;
-            let pause = if self.stats.full() { Duration::ZERO } else { started.elapsed() };
-            if !matches!(stop.recv_timeout(pause), Err(mpsc::RecvTimeoutError::Timeout)) {
+            let pause = if self.stats.full() {
+                Duration::ZERO
+            } else {
+                started.elapsed()
+            };
+            if !matches!(
+                stop.recv_timeout(pause),
+                Err(mpsc::RecvTimeoutError::Timeout)
+            ) {
                 return Err(SkipReason::Closing);
             }
         }
@@ -236,7 +267,10 @@ impl Compactor {
     fn check(&self, carried: &[Carried]) -> Result<(), SkipReason> {
         for carried in carried {
             if let Carried::Piece(header, position, length) = carried
-                && self.read(header, *position, *length).map_err(SkipReason::Piece)?.is_none()
+                && self
+                    .read(header, *position, *length)
+                    .map_err(SkipReason::Piece)?
+                    .is_none()
             {
                 self.report(header, *position)?;
             }
@@ -249,10 +283,15 @@ impl Compactor {
         let (mut carried, mut garbage, mut gaps) = (Vec::new(), 0, Vec::new());
         let (oldest, mut failed) = (self.oldest(), None);
         let visit = |found: wmall_journal::Found<'_>| {
-            let Some(entry) = Entry::decode(found.kind, found.meta) else { return Err("unknown".into()) };
+            let Some(entry) = Entry::decode(found.kind, found.meta) else {
+                return Err("unknown".into());
+            };
             match self.if_live(&entry, found.position, found.payload_length, oldest) {
                 Ok(Some(live)) => carried.push(live),
-                Ok(None) => garbage += Journal::record_bytes(found.meta.len(), found.payload_length as usize),
+                Ok(None) => {
+                    garbage +=
+                        Journal::record_bytes(found.meta.len(), found.payload_length as usize)
+                }
                 Err(error) => failed = Some(error),
             }
             Ok(())
@@ -272,8 +311,9 @@ impl Compactor {
             return Err(error.into());
         }
         if !gaps.is_empty() {
-            let in_gap =
-                |at: &Position| at.segment == segment && gaps.iter().any(|gap| gap.contains(&at.offset));
+            let in_gap = |at: &Position| {
+                at.segment == segment && gaps.iter().any(|gap| gap.contains(&at.offset))
+            };
             self.pieces_at(in_gap, &mut carried)?;
         }
         Ok((carried, garbage))
@@ -294,7 +334,13 @@ impl Compactor {
         loop {
             let page = self.reader.pieces(after.as_ref(), PAGE)?;
             for key in &page {
-                let Some(IndexEntry { located, held_until_ms }) = self.reader.held(key)? else { continue };
+                let Some(IndexEntry {
+                    located,
+                    held_until_ms,
+                }) = self.reader.held(key)?
+                else {
+                    continue;
+                };
                 let is_there = there(&located.position);
                 let is_held = held_until_ms >= self.stats.fenced_before_ms();
                 if located.state == PieceState::Trash || !(is_there || is_held) {
@@ -339,7 +385,8 @@ impl Compactor {
         let held = |header: &PieceHeader| self.reader.held(&header.key());
         Ok(match entry {
             Entry::Piece(header) | Entry::Copy(header) => {
-                let Some(held) = held(header)?.filter(|h| h.located.state != PieceState::Trash) else {
+                let Some(held) = held(header)?.filter(|h| h.located.state != PieceState::Trash)
+                else {
                     return Ok(None);
                 };
                 if held.located.position == position {
@@ -356,7 +403,8 @@ impl Compactor {
                 // If the piece was stored again, the newer record wins on every replay. Otherwise the
                 // tombstone is needed as long as an older segment may hold the piece.
                 let absent = self.reader.get(&tombstone.key)?.is_none();
-                let needed = absent && oldest < position.segment && oldest <= tombstone.up_to.segment;
+                let needed =
+                    absent && oldest < position.segment && oldest <= tombstone.up_to.segment;
                 needed.then_some(Carried::Tombstone(*tombstone))
             }
         })
@@ -396,7 +444,11 @@ impl Compactor {
                         }
                         continue;
                     }
-                    moves.push(Move { key: header.key(), from: *position, to: None });
+                    moves.push(Move {
+                        key: header.key(),
+                        from: *position,
+                        to: None,
+                    });
                     match self.read(header, *position, *length) {
                         Ok(Some(record)) => records.push((Some(moves.len() - 1), record)),
                         Ok(None) => io_fault = self.report(header, *position).err().or(io_fault),
@@ -406,7 +458,14 @@ impl Compactor {
                 Carried::Stamp(header) => records.push((None, stamp(header))),
                 Carried::Tombstone(tombstone) => {
                     let meta = tombstone.encode();
-                    records.push((None, Record { kind: KIND_TOMBSTONE, meta, ..Record::default() }));
+                    records.push((
+                        None,
+                        Record {
+                            kind: KIND_TOMBSTONE,
+                            meta,
+                            ..Record::default()
+                        },
+                    ));
                 }
             }
         }
@@ -422,7 +481,11 @@ impl Compactor {
     }
 
     /// Appends the copied records and stores their new positions in `moves`.
-    fn append(&self, records: Vec<(Option<usize>, Record)>, moves: &mut [Move]) -> Result<(), SkipReason> {
+    fn append(
+        &self,
+        records: Vec<(Option<usize>, Record)>,
+        moves: &mut [Move],
+    ) -> Result<(), SkipReason> {
         let (of, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if records.is_empty() {
             return Ok(());
@@ -439,28 +502,44 @@ impl Compactor {
         Ok(())
     }
 
-    fn append_once(&self, records: Vec<Record>) -> Result<Vec<Position>, wmall_journal::AppendError> {
+    fn append_once(
+        &self,
+        records: Vec<Record>,
+    ) -> Result<Vec<Position>, wmall_journal::AppendError> {
         // Append each record separately, so that the batch need not fit into one segment.
         let mut waiting = Vec::with_capacity(records.len());
         for record in records {
             let (sender, receiver) = mpsc::channel();
-            self.journal.append_maintenance(vec![record], move |outcome| {
-                let _ = sender.send(outcome);
-            });
+            self.journal
+                .append_maintenance(vec![record], move |outcome| {
+                    let _ = sender.send(outcome);
+                });
             waiting.push(receiver);
         }
         let mut positions = Vec::with_capacity(waiting.len());
         for receiver in waiting {
-            positions.extend(receiver.recv().unwrap_or(Err(wmall_journal::AppendError::Closed))?);
+            positions.extend(
+                receiver
+                    .recv()
+                    .unwrap_or(Err(wmall_journal::AppendError::Closed))?,
+            );
         }
         Ok(positions)
     }
 
     /// Reads a piece and builds its copy record. Returns `None` if the piece is corrupt or its sectors are
     /// unreadable.
-    fn read(&self, header: &PieceHeader, position: Position, length: u32) -> std::io::Result<Option<Record>> {
+    fn read(
+        &self,
+        header: &PieceHeader,
+        position: Position,
+        length: u32,
+    ) -> std::io::Result<Option<Record>> {
         let start = Journal::payload_offset(position, header_length(header.shard.as_ref()));
-        let bytes = match self.journal.read_vec(position.segment, start, length as usize) {
+        let bytes = match self
+            .journal
+            .read_vec(position.segment, start, length as usize)
+        {
             Err(error) if IoFault::of(&error) == IoFault::Medium => return Ok(None),
             read => read?,
         };
@@ -468,7 +547,13 @@ impl Compactor {
             return Ok(None);
         }
         let payload = vec![bytes.into()];
-        Ok(Some(Record { kind: KIND_COPY, meta: header.encode(), payload, payload_crc: None, cold: true }))
+        Ok(Some(Record {
+            kind: KIND_COPY,
+            meta: header.encode(),
+            payload,
+            payload_crc: None,
+            cold: true,
+        }))
     }
 
     /// Reports a bad piece for repair. Fails with `SkipReason::Bad` if the piece must be kept until it is replaced;
@@ -479,9 +564,14 @@ impl Compactor {
             disk = %self.name, chunk = %header.chunk,
             "compaction found a corrupt piece"
         );
-        let held = self.reader.held(&header.key())?.filter(|held| held.located.position == position);
+        let held = self
+            .reader
+            .held(&header.key())?
+            .filter(|held| held.located.position == position);
         // The piece has already been replaced.
-        let Some(IndexEntry { located, .. }) = held else { return Ok(()) };
+        let Some(IndexEntry { located, .. }) = held else {
+            return Ok(());
+        };
         if must_stay(&located, &self.reader, &self.stats)? {
             self.stats.add_corrupt(header.key());
             return Err(SkipReason::Bad);
@@ -509,7 +599,11 @@ impl Compactor {
 }
 
 fn stamp(header: &PieceHeader) -> Record {
-    Record { kind: KIND_STAMP, meta: header.encode(), ..Record::default() }
+    Record {
+        kind: KIND_STAMP,
+        meta: header.encode(),
+        ..Record::default()
+    }
 }
 
 /// Returns how many of the leading records in `carried` form the next batch; at least one.
@@ -522,5 +616,10 @@ fn batch_length(carried: &[Carried]) -> usize {
         };
         bytes <= BATCH_BYTES
     };
-    carried.iter().take(BATCH_RECORDS).take_while(fits).count().max(1)
+    carried
+        .iter()
+        .take(BATCH_RECORDS)
+        .take_while(fits)
+        .count()
+        .max(1)
 }

@@ -57,17 +57,21 @@ pub(in crate::disk) struct Unprofitable(BTreeMap<u64, (u64, u64, f64)>);
 impl Unprofitable {
     /// Records the garbage ratio that was measured for `segment`.
     pub(in crate::disk) fn record(&mut self, segment: Sealed, oldest: u64, garbage: f64) {
-        self.0.insert(segment.number, (segment.live_bytes, oldest, garbage));
+        self.0
+            .insert(segment.number, (segment.live_bytes, oldest, garbage));
     }
 
     fn rules_out(&self, segment: &Sealed, oldest: u64, least: f64) -> bool {
-        self.0.get(&segment.number).is_some_and(|(live_bytes, old, garbage)| {
-            (*live_bytes, *old) == (segment.live_bytes, oldest) && *garbage < least
-        })
+        self.0
+            .get(&segment.number)
+            .is_some_and(|(live_bytes, old, garbage)| {
+                (*live_bytes, *old) == (segment.live_bytes, oldest) && *garbage < least
+            })
     }
 
     fn forget_all_but(&mut self, segments: &[Sealed]) {
-        self.0.retain(|number, _| segments.iter().any(|s| s.number == *number));
+        self.0
+            .retain(|number, _| segments.iter().any(|s| s.number == *number));
     }
 }
 
@@ -92,40 +96,63 @@ mod tests {
     use super::*;
 
     fn sealed(number: u64, live_bytes: u64) -> Sealed {
-        Sealed { number, size: 100, live_bytes }
+        Sealed {
+            number,
+            size: 100,
+            live_bytes,
+        }
     }
 
     #[test]
     fn the_fuller_the_disk_the_less_must_be_dead() {
         let rounded = |fill, full| (min_dead_ratio(fill, full) * 1000.0).round() / 1000.0;
         let at = [0.0, 0.5, 0.55, 0.6, 0.7, 0.95, 1.2];
-        assert_eq!(at.map(|fill| rounded(fill, false)), [0.5, 0.5, 0.4, 0.3, 0.1, 0.1, 0.1]);
+        assert_eq!(
+            at.map(|fill| rounded(fill, false)),
+            [0.5, 0.5, 0.4, 0.3, 0.1, 0.1, 0.1]
+        );
         assert_eq!(rounded(0.2, true), 0.05);
     }
 
     #[test]
     fn the_deadest_goes_first_and_of_equals_the_oldest() {
         let segments = [sealed(3, 60), sealed(4, 10), sealed(7, 10), sealed(8, 100)];
-        let next = |least| pick_segment(&segments, 3, &mut Unprofitable::default(), least).map(|s| s.number);
+        let next = |least| {
+            pick_segment(&segments, 3, &mut Unprofitable::default(), least).map(|s| s.number)
+        };
         assert_eq!(next(0.5), Some(4));
         assert_eq!(next(0.95), None);
-        assert_eq!(pick_segment(&[], 0, &mut Unprofitable::default(), 0.0), None);
+        assert_eq!(
+            pick_segment(&[], 0, &mut Unprofitable::default(), 0.0),
+            None
+        );
     }
 
     #[test]
     fn what_has_too_little_garbage_is_looked_at_again_only_when_something_changed() {
         let mut unprofitable = Unprofitable::default();
         let segments = [sealed(3, 85), sealed(4, 100)];
-        assert_eq!(pick_segment(&segments, 3, &mut unprofitable, 0.1), Some(segments[0]));
+        assert_eq!(
+            pick_segment(&segments, 3, &mut unprofitable, 0.1),
+            Some(segments[0])
+        );
         unprofitable.record(segments[0], 3, 0.06);
-        assert_eq!(pick_segment(&segments, 3, &mut unprofitable, 0.1), None, "what is dead of it is its end");
+        assert_eq!(
+            pick_segment(&segments, 3, &mut unprofitable, 0.1),
+            None,
+            "what is dead of it is its end"
+        );
         assert_eq!(
             pick_segment(&segments, 3, &mut unprofitable, 0.05),
             Some(segments[0]),
             "less is worth it now"
         );
         let fewer = [sealed(3, 80), sealed(4, 100)];
-        assert_eq!(pick_segment(&fewer, 3, &mut unprofitable, 0.1), Some(fewer[0]), "more of it is dead now");
+        assert_eq!(
+            pick_segment(&fewer, 3, &mut unprofitable, 0.1),
+            Some(fewer[0]),
+            "more of it is dead now"
+        );
         assert_eq!(
             pick_segment(&segments, 2, &mut unprofitable, 0.1),
             Some(segments[0]),

@@ -44,7 +44,10 @@ pub(super) fn segment_key(segment: u64) -> Vec<u8> {
 
 pub(super) fn parse_key(key: &[u8]) -> Option<PoolChunk> {
     let pool = u16::from_be_bytes(*key.get(1..)?.first_chunk()?);
-    Some(PoolChunk { pool: PoolId(pool), chunk: ChunkId(key.get(3..)?.try_into().ok()?) })
+    Some(PoolChunk {
+        pool: PoolId(pool),
+        chunk: ChunkId(key.get(3..)?.try_into().ok()?),
+    })
 }
 
 pub(super) fn encode_pair(a: u64, b: u64) -> Vec<u8> {
@@ -53,7 +56,10 @@ pub(super) fn encode_pair(a: u64, b: u64) -> Vec<u8> {
 
 pub(super) fn decode_pair(bytes: &[u8]) -> Option<(u64, u64)> {
     let (a, rest) = bytes.split_first_chunk::<8>()?;
-    Some((u64::from_le_bytes(*a), u64::from_le_bytes(rest.try_into().ok()?)))
+    Some((
+        u64::from_le_bytes(*a),
+        u64::from_le_bytes(rest.try_into().ok()?),
+    ))
 }
 
 /// Flag in the state byte: the piece is a shard. Its digest, chunk length and replica set version then
@@ -66,7 +72,11 @@ pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
     out.extend_from_slice(&located.length.to_le_bytes());
     out.push(located.slot);
     out.push(located.state as u8 | if located.shard.is_some() { IS_SHARD } else { 0 });
-    if let Some(Shard { digest, chunk_length }) = located.shard {
+    if let Some(Shard {
+        digest,
+        chunk_length,
+    }) = located.shard
+    {
         out.extend_from_slice(&digest);
         out.extend_from_slice(&chunk_length.to_le_bytes());
         out.extend_from_slice(&located.row_version.to_le_bytes());
@@ -84,7 +94,10 @@ pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
         let (length, rest) = rest.split_first_chunk::<4>()?;
         let (version, rest) = rest.split_first_chunk::<8>()?;
         row_version = u64::from_le_bytes(*version);
-        shard = Some(Shard { digest: *digest, chunk_length: u32::from_le_bytes(*length) });
+        shard = Some(Shard {
+            digest: *digest,
+            chunk_length: u32::from_le_bytes(*length),
+        });
         mark = rest;
     }
     let state = match flags & !IS_SHARD {
@@ -97,7 +110,14 @@ pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
     let length = u32::from_le_bytes([a, b, c, d]);
     let position = Position { segment, offset };
     Some(IndexEntry {
-        located: PieceLocation { position, length, slot, shard, row_version, state },
+        located: PieceLocation {
+            position,
+            length,
+            slot,
+            shard,
+            row_version,
+            state,
+        },
         held_until_ms,
     })
 }

@@ -7,7 +7,8 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 
 use super::layout::{
-    FEED_KEY, LOSS_KEY, PIECES, STAGED, TRASH, decode_held, decode_pair, kind_key, parse_key, piece_key,
+    FEED_KEY, LOSS_KEY, PIECES, STAGED, TRASH, decode_held, decode_pair, kind_key, parse_key,
+    piece_key,
 };
 use super::{IndexEntry, PieceLocation, PieceState};
 
@@ -17,16 +18,28 @@ pub(crate) struct IndexReader(pub(super) Arc<dyn Store>);
 
 impl IndexReader {
     pub(crate) fn held(&self, key: &PoolChunk) -> Result<Option<IndexEntry>, StoreError> {
-        let Some(bytes) = self.0.get(&piece_key(key))? else { return Ok(None) };
-        decode_held(&bytes).map(Some).ok_or_else(|| StoreError("an index entry is damaged".into()))
+        let Some(bytes) = self.0.get(&piece_key(key))? else {
+            return Ok(None);
+        };
+        decode_held(&bytes)
+            .map(Some)
+            .ok_or_else(|| StoreError("an index entry is damaged".into()))
     }
 
     /// Returns a piece's location, unless the piece is absent or trash.
     pub(crate) fn get(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, StoreError> {
-        Ok(self.held(key)?.map(|h| h.located).filter(|l| l.state != PieceState::Trash))
+        Ok(self
+            .held(key)?
+            .map(|h| h.located)
+            .filter(|l| l.state != PieceState::Trash))
     }
 
-    fn keys(&self, kind: u8, after: Option<&PoolChunk>, limit: usize) -> Result<Vec<PoolChunk>, StoreError> {
+    fn keys(
+        &self,
+        kind: u8,
+        after: Option<&PoolChunk>,
+        limit: usize,
+    ) -> Result<Vec<PoolChunk>, StoreError> {
         let after = after.map(|a| kind_key(kind, a));
         let pairs = self.0.scan(&[kind], after.as_deref(), limit)?;
         Ok(pairs.iter().filter_map(|(key, _)| parse_key(key)).collect())
@@ -42,13 +55,20 @@ impl IndexReader {
         limit: usize,
         depth: usize,
     ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
-        let Some(mut end) = self.pieces(after, 1)?.pop() else { return Ok((Vec::new(), None)) };
+        let Some(mut end) = self.pieces(after, 1)?.pop() else {
+            return Ok((Vec::new(), None));
+        };
         end.chunk.0[depth..].fill(0xff);
         let mut prefix = kind_key(STAGED, &end);
         prefix.truncate(prefix.len() - size_of::<ChunkId>() + depth);
-        let after = after.map(|after| kind_key(STAGED, after)).filter(|after| after.starts_with(&prefix));
+        let after = after
+            .map(|after| kind_key(STAGED, after))
+            .filter(|after| after.starts_with(&prefix));
         let keys = Vec::from_iter(
-            self.0.scan(&prefix, after.as_deref(), limit)?.iter().filter_map(|(key, _)| parse_key(key)),
+            self.0
+                .scan(&prefix, after.as_deref(), limit)?
+                .iter()
+                .filter_map(|(key, _)| parse_key(key)),
         );
         let next = keys.get(limit - 1).copied().unwrap_or(end);
         Ok((keys, Some(next)))
@@ -78,7 +98,9 @@ impl IndexReader {
         let after = after.map_or(first, piece_key);
         let pairs = self.0.scan(&[PIECES], Some(&after), limit)?;
         let keys = pairs.iter().filter_map(|(key, _)| parse_key(key));
-        Ok(keys.take_while(|key| key.pool == pool && key.chunk <= high).collect())
+        Ok(keys
+            .take_while(|key| key.pool == pool && key.chunk <= high)
+            .collect())
     }
 
     /// Returns up to `limit` trash pieces. At startup, these are the pieces whose tombstones may not have
@@ -113,6 +135,10 @@ impl IndexReader {
     /// Sets whether the next start may use the index.
     pub(crate) fn set_trusted(&self, is_trusted: bool) {
         self.flush();
-        if is_trusted && !self.has_failed() { self.0.trust() } else { self.0.distrust() }
+        if is_trusted && !self.has_failed() {
+            self.0.trust()
+        } else {
+            self.0.distrust()
+        }
     }
 }

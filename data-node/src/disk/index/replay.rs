@@ -20,13 +20,20 @@ impl Index {
     ) -> Result<(), StoreError> {
         let mark = header.upload.started_ms();
         let held = self.held(batch, &header.key())?;
-        let held = held.map(|held| IndexEntry { held_until_ms: held.held_until_ms.max(mark), ..held });
+        let held = held.map(|held| IndexEntry {
+            held_until_ms: held.held_until_ms.max(mark),
+            ..held
+        });
         match held {
-            Some(held) if held.located.position >= position || held.located.is_later_than(header) => {
+            Some(held)
+                if held.located.position >= position || held.located.is_later_than(header) =>
+            {
                 self.put(batch, &header.key(), held);
                 Ok(())
             }
-            Some(held) if header.shard.is_some() => self.replace(batch, header, held, position, length),
+            Some(held) if header.shard.is_some() => {
+                self.replace(batch, header, held, position, length)
+            }
             Some(held) => self.relocate(batch, &header.key(), held, position),
             // The original's segment was deleted, so take the retention timestamp from the copy's upload.
             None => self.insert(batch, header, position, length).map(drop),
@@ -47,9 +54,20 @@ impl Index {
         if !trash {
             self.discount(&held.located);
         }
-        let PieceHeader { slot, shard, row_version, .. } = *header;
-        held.located =
-            PieceLocation { position, length, slot, shard, row_version, state: held.located.state };
+        let PieceHeader {
+            slot,
+            shard,
+            row_version,
+            ..
+        } = *header;
+        held.located = PieceLocation {
+            position,
+            length,
+            slot,
+            shard,
+            row_version,
+            state: held.located.state,
+        };
         if !trash {
             self.count(&held.located);
         }

@@ -46,7 +46,11 @@ impl DiskStore {
 
     /// Requeues problems that could not be reported.
     pub(crate) fn report_later(&self, corrupt: Vec<PoolChunk>, doubted: Vec<DoubtedPiece>) {
-        corrupt.into_iter().for_each(|key| self.stats.add_corrupt(key));
-        doubted.into_iter().for_each(|piece| self.stats.add_doubted(piece));
+        corrupt
+            .into_iter()
+            .for_each(|key| self.stats.add_corrupt(key));
+        doubted
+            .into_iter()
+            .for_each(|piece| self.stats.add_doubted(piece));
     }
 }

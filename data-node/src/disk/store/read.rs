@@ -11,7 +11,8 @@ use crate::disk::index::{PieceLocation, PieceState};
 impl DiskStore {
     /// Returns a piece's location, or `None` if the disk does not hold it.
     pub(crate) fn locate(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, RpcError> {
-        self.indexed(self.reader.get(key)).map_err(RpcError::internal)
+        self.indexed(self.reader.get(key))
+            .map_err(RpcError::internal)
     }
 
     /// Signs an attestation that the disk holds a piece for `slot`, based on the index alone. A replica is
@@ -34,13 +35,20 @@ impl DiskStore {
         length: usize,
     ) -> std::io::Result<Vec<u8>> {
         let start = located.payload_offset() + u64::from(offset);
-        self.journal.read_vec(located.position.segment, start, length)
+        self.journal
+            .read_vec(located.position.segment, start, length)
     }
 
     /// Fills `buffer` with a byte range of a piece from the page cache. Returns false on a cache miss.
-    pub(crate) fn read_cached(&self, located: &PieceLocation, offset: u32, buffer: &mut [u8]) -> bool {
+    pub(crate) fn read_cached(
+        &self,
+        located: &PieceLocation,
+        offset: u32,
+        buffer: &mut [u8],
+    ) -> bool {
         let start = located.payload_offset() + u64::from(offset);
-        self.journal.read_cached(located.position.segment, start, buffer)
+        self.journal
+            .read_cached(located.position.segment, start, buffer)
     }
 
     /// Returns the committed chunks in an inclusive id range for which this disk holds the piece of `slot`. A
@@ -54,7 +62,11 @@ impl DiskStore {
         const PAGE: usize = 1024;
         let (mut live, mut after) = (Vec::new(), None);
         loop {
-            let page = self.indexed(self.reader.pieces_between(pool, range, after.as_ref(), PAGE))?;
+            let page =
+                self.indexed(
+                    self.reader
+                        .pieces_between(pool, range, after.as_ref(), PAGE),
+                )?;
             for key in &page {
                 let located = self.indexed(self.reader.get(key))?;
                 if located.is_some_and(|l| l.state == PieceState::Live && l.fits(slot)) {
@@ -77,12 +89,17 @@ impl DiskStore {
     ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
         const MAX_TIME: std::time::Duration = std::time::Duration::from_millis(50);
         const PIECES_PER_SCAN: u64 = 1 << 17;
-        let depth =
-            (self.usage().pieces / PIECES_PER_SCAN).checked_ilog(256).map_or(0, |bytes| bytes as usize + 1);
+        let depth = (self.usage().pieces / PIECES_PER_SCAN)
+            .checked_ilog(256)
+            .map_or(0, |bytes| bytes as usize + 1);
         let started = std::time::Instant::now();
         let mut page = Vec::new();
         loop {
-            let (keys, next) = self.indexed(self.reader.staged(after.as_ref(), limit - page.len(), depth))?;
+            let (keys, next) = self.indexed(self.reader.staged(
+                after.as_ref(),
+                limit - page.len(),
+                depth,
+            ))?;
             page.extend(keys);
             if next.is_none() || page.len() == limit || started.elapsed() >= MAX_TIME {
                 return Ok((page, next));

@@ -20,7 +20,12 @@ use crate::disk::PieceState;
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
 fn config(folder: &std::path::Path) -> DiskConfig {
-    DiskConfig { name: "d1".parse().unwrap(), path: folder.to_path_buf(), max_bytes: 256 << 20, weight: 100 }
+    DiskConfig {
+        name: "d1".parse().unwrap(),
+        path: folder.to_path_buf(),
+        max_bytes: 256 << 20,
+        weight: 100,
+    }
 }
 
 fn open(folder: &std::path::Path) -> Arc<DiskStore> {
@@ -35,7 +40,14 @@ fn upload(ms: u64) -> UploadId {
 
 fn header(content: &[u8], at_ms: u64) -> PieceHeader {
     let (pool, chunk, upload) = (PoolId(1), ChunkId::of(content), upload(at_ms));
-    PieceHeader { pool, chunk, slot: 1, upload, row_version: 1, shard: None }
+    PieceHeader {
+        pool,
+        chunk,
+        slot: 1,
+        upload,
+        row_version: 1,
+        shard: None,
+    }
 }
 
 fn key(content: &[u8]) -> PoolChunk {
@@ -44,7 +56,13 @@ fn key(content: &[u8]) -> PoolChunk {
 
 async fn try_put(disk: &DiskStore, content: &[u8], at_ms: u64) -> Result<SignedReceipt, RpcError> {
     let crc = wmall_journal::checksum(content);
-    disk.put(header(content, at_ms), vec![Bytes::copy_from_slice(content)], crc, false).await
+    disk.put(
+        header(content, at_ms),
+        vec![Bytes::copy_from_slice(content)],
+        crc,
+        false,
+    )
+    .await
 }
 
 async fn put(disk: &DiskStore, content: &[u8]) -> SignedReceipt {
@@ -52,7 +70,10 @@ async fn put(disk: &DiskStore, content: &[u8]) -> SignedReceipt {
 }
 
 fn content_of(disk: &DiskStore, content: &[u8]) -> Vec<u8> {
-    let located = disk.locate(&key(content)).unwrap().expect("the piece is here");
+    let located = disk
+        .locate(&key(content))
+        .unwrap()
+        .expect("the piece is here");
     disk.read(&located, 0, located.length as usize).unwrap()
 }
 
@@ -68,7 +89,10 @@ fn wait_idle(disk: &DiskStore) {
 }
 
 fn committed(content: &[u8]) -> FeedItem {
-    FeedItem::Committed { chunk: key(content), counted: vec![] }
+    FeedItem::Committed {
+        chunk: key(content),
+        counted: vec![],
+    }
 }
 
 fn fenced(before_ms: u64) -> FeedItem {
@@ -81,7 +105,15 @@ async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
         let folder = tempfile::tempdir().unwrap();
         Superblock::format(folder.path()).unwrap();
         put(&open(folder.path()), b"first").await;
-        let segment = folder.path().join("segments").read_dir().unwrap().next().unwrap().unwrap().path();
+        let segment = folder
+            .path()
+            .join("segments")
+            .read_dir()
+            .unwrap()
+            .next()
+            .unwrap()
+            .unwrap()
+            .path();
         let earlier = std::fs::read(&segment).unwrap();
         put(&open(folder.path()), b"second").await;
         std::fs::write(segment, earlier).unwrap();
@@ -89,7 +121,10 @@ async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
             std::fs::write(folder.path().join("segments/retired"), b"damaged").unwrap();
         }
         let disk = open(folder.path());
-        assert_eq!((disk.usage().pieces, disk.reader.lost().unwrap()), (1, true));
+        assert_eq!(
+            (disk.usage().pieces, disk.reader.lost().unwrap()),
+            (1, true)
+        );
     }
 }
 
@@ -135,7 +170,11 @@ async fn a_rotten_piece_is_seen() {
     bytes[at] ^= 1;
     std::fs::write(&path, bytes).unwrap();
     assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Bad);
-    assert_eq!(disk.stamp(header(&content, 2)).await.unwrap(), None, "and it is not promised again");
+    assert_eq!(
+        disk.stamp(header(&content, 2)).await.unwrap(),
+        None,
+        "and it is not promised again"
+    );
 }
 
 #[tokio::test]
@@ -162,7 +201,11 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
     disk.follow(items, Some((7, 0)));
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
     while disk.usage().full {
-        assert!(std::time::Instant::now() < deadline, "no room was made: {:?}", disk.usage());
+        assert!(
+            std::time::Instant::now() < deadline,
+            "no room was made: {:?}",
+            disk.usage()
+        );
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
     assert_eq!(content_of(&disk, &contents[0]), contents[0]);
@@ -185,7 +228,10 @@ fn a_second_process_and_a_foreign_folder_are_refused() {
     ));
     let foreign = tempfile::tempdir().unwrap();
     std::fs::write(foreign.path().join("thesis.txt"), "mine").unwrap();
-    assert!(matches!(Superblock::format(foreign.path()), Err(FormatError::NotEmpty(_))));
+    assert!(matches!(
+        Superblock::format(foreign.path()),
+        Err(FormatError::NotEmpty(_))
+    ));
 }
 
 #[tokio::test]
@@ -205,7 +251,11 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     items.extend(all.iter().map(|c| FeedItem::Deleted(key(c))));
     disk.follow(items, Some((10, 0)));
     wait_idle(&disk);
-    assert_eq!(disk.stamp(header(&again, 6)).await.unwrap(), None, "trash can't be promised");
+    assert_eq!(
+        disk.stamp(header(&again, 6)).await.unwrap(),
+        None,
+        "trash can't be promised"
+    );
     try_put(&disk, &again, 6).await.unwrap();
     let check = |disk: &DiskStore| {
         assert_eq!(disk.locate(&key(&gone)).unwrap(), None);
@@ -225,8 +275,16 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     let disk = open(folder.path());
     disk.follow(vec![FeedItem::Fenced { before_ms: 7 }], Some((11, 0)));
     wait_idle(&disk);
-    assert_eq!(disk.usage().pieces, 2, "whether they are committed, others know");
-    let known = PiecesKnown { committed: vec![key(&again)], fenced_before_ms: 7, deletion_held: false };
+    assert_eq!(
+        disk.usage().pieces,
+        2,
+        "whether they are committed, others know"
+    );
+    let known = PiecesKnown {
+        committed: vec![key(&again)],
+        fenced_before_ms: 7,
+        deletion_held: false,
+    };
     disk.reconcile(vec![key(&claimed), key(&again)], known);
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 1);
@@ -244,7 +302,10 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
     wait_idle(&store);
     let from = store.locate(&key(&content)).unwrap().unwrap().position;
     let (sender, answers) = mpsc::channel();
-    store.work.send(IndexOp::BeginMoves(vec![(key(&content), from)], sender)).unwrap();
+    store
+        .work
+        .send(IndexOp::BeginMoves(vec![(key(&content), from)], sender))
+        .unwrap();
     assert_eq!(answers.recv().unwrap(), [true]);
     store.follow(vec![FeedItem::Deleted(key(&content))], Some((6, 0)));
     try_put(&store, &content, 20).await.unwrap();
@@ -254,16 +315,36 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
         payload: vec![Bytes::from(content.clone())],
         ..Record::default()
     };
-    let to = store.journal.append_and_wait(vec![copy]).unwrap().first().copied();
+    let to = store
+        .journal
+        .append_and_wait(vec![copy])
+        .unwrap()
+        .first()
+        .copied();
     let (sender, ended) = mpsc::channel();
-    let done = super::super::index_writer::Move { key: key(&content), from, to };
-    store.work.send(IndexOp::EndMoves(vec![done], sender)).unwrap();
+    let done = super::super::index_writer::Move {
+        key: key(&content),
+        from,
+        to,
+    };
+    store
+        .work
+        .send(IndexOp::EndMoves(vec![done], sender))
+        .unwrap();
     ended.recv().unwrap();
     wait_idle(&store);
-    assert_eq!(content_of(&store, &content), content, "it was promised to the second upload");
+    assert_eq!(
+        content_of(&store, &content),
+        content,
+        "it was promised to the second upload"
+    );
     drop(store);
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
-    assert_eq!(content_of(&store, &content), content, "and a rebuild finds it");
+    assert_eq!(
+        content_of(&store, &content),
+        content,
+        "and a rebuild finds it"
+    );
     let held = store.reader.held(&key(&content)).unwrap().unwrap();
     assert_eq!(held.held_until_ms, 20);
 }
@@ -279,8 +360,11 @@ async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
     try_put(&disk, &young, 50).await.unwrap();
     let asked: Vec<PoolChunk> = [&known, &unknown, &young].map(|c| key(c)).to_vec();
     assert_eq!(disk.pieces(None, 10).unwrap().len(), 3);
-    let answer =
-        |deletion_held| PiecesKnown { committed: vec![key(&known)], fenced_before_ms: 20, deletion_held };
+    let answer = |deletion_held| PiecesKnown {
+        committed: vec![key(&known)],
+        fenced_before_ms: 20,
+        deletion_held,
+    };
     disk.reconcile(asked.clone(), answer(true));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 3);
@@ -289,17 +373,31 @@ async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
     let state = |content: &[u8]| disk.locate(&key(content)).unwrap().map(|l| l.state);
     assert_eq!(state(&known), Some(PieceState::Live));
     assert_eq!(state(&unknown), None);
-    assert_eq!(state(&young), Some(PieceState::Staged), "its upload may still commit");
+    assert_eq!(
+        state(&young),
+        Some(PieceState::Staged),
+        "its upload may still commit"
+    );
 }
 
 /// Opens a store on a simulated disk, without a compaction thread.
 fn simulated(disk: &SimDisk, index: Arc<MemoryStore>) -> Result<Arc<DiskStore>, DiskError> {
     let (index, replay_from) = Index::load(index).unwrap();
-    let superblock = Superblock { incarnation: wmall_proto::Incarnation([7; 16]), key: [7u8; 32].into() };
+    let superblock = Superblock {
+        incarnation: wmall_proto::Incarnation([7; 16]),
+        key: [7u8; 32].into(),
+    };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let nonce = |number| [number as u8; 16];
-    let parts =
-        DiskParts { superblock, cluster: CLUSTER, disk, index, replay_from, segment_bytes: SEGMENT, nonce };
+    let parts = DiskParts {
+        superblock,
+        cluster: CLUSTER,
+        disk,
+        index,
+        replay_from,
+        segment_bytes: SEGMENT,
+        nonce,
+    };
     let store = DiskStore::assemble(&config(std::path::Path::new("/nowhere")), parts)?;
     store.set_id(DiskId(1));
     Ok(Arc::new(store))
@@ -325,22 +423,42 @@ struct Confirmed {
 /// Runs a fixed workload that puts, commits, stamps, deletes and rewrites pieces, then compacts segments.
 async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
     let mut told = Confirmed::default();
-    let Ok(store) = simulated(disk, view) else { return told };
+    let Ok(store) = simulated(disk, view) else {
+        return told;
+    };
     for n in 0..16u8 {
         if try_put(&store, &bytes(n), 1).await.is_ok() {
             told.promised.push(n);
         }
     }
-    store.follow((0..14u8).map(|n| committed(&bytes(n))).chain([fenced(2)]).collect(), Some((5, 0)));
+    store.follow(
+        (0..14u8)
+            .map(|n| committed(&bytes(n)))
+            .chain([fenced(2)])
+            .collect(),
+        Some((5, 0)),
+    );
     let claimed = matches!(store.stamp(header(&bytes(4), 9)).await, Ok(Some(_)));
     // Piece 4 survives deletion because another upload stamped it. Piece 5 is put again afterwards.
     let deleted = [0u8, 1, 4, 5, 8, 9, 10];
-    store.follow(deleted.iter().map(|&n| FeedItem::Deleted(key(&bytes(n)))).collect(), Some((6, 0)));
+    store.follow(
+        deleted
+            .iter()
+            .map(|&n| FeedItem::Deleted(key(&bytes(n))))
+            .collect(),
+        Some((6, 0)),
+    );
     wait_idle(&store);
     let had = told.promised.clone();
-    told.promised.retain(|n| (*n == 4 && claimed) || !deleted.contains(n));
+    told.promised
+        .retain(|n| (*n == 4 && claimed) || !deleted.contains(n));
     let gone = |n: &&u8| had.contains(n) && store.reader.held(&key(&bytes(**n))).unwrap().is_none();
-    told.buried = deleted.iter().filter(|n| **n != 4 && **n != 5).filter(gone).copied().collect();
+    told.buried = deleted
+        .iter()
+        .filter(|n| **n != 4 && **n != 5)
+        .filter(gone)
+        .copied()
+        .collect();
     if try_put(&store, &bytes(5), 20).await.is_ok() {
         told.promised.push(5);
     }
@@ -363,25 +481,45 @@ async fn disk_above_warning_level_is_compacted_once() {
     for n in 0..30 {
         try_put(&store, &content(n), 1).await.unwrap();
     }
-    store.follow((0..30).map(|n| committed(&content(n))).chain([fenced(2)]).collect(), Some((5, 0)));
-    store.follow((0..10).map(|n| FeedItem::Deleted(key(&content(3 * n)))).collect(), Some((6, 0)));
+    store.follow(
+        (0..30)
+            .map(|n| committed(&content(n)))
+            .chain([fenced(2)])
+            .collect(),
+        Some((5, 0)),
+    );
+    store.follow(
+        (0..10)
+            .map(|n| FeedItem::Deleted(key(&content(3 * n))))
+            .collect(),
+        Some((6, 0)),
+    );
     wait_idle(&store);
     let before = store.journal.segments();
     assert!(before.len() >= 10, "{before:?}");
     let (_open, stop) = mpsc::channel();
     let mut compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
     assert!(compactor.sweep(&stop).is_continue());
-    assert_eq!(store.journal.segments(), before, "the disk has room, and a third is not worth it");
+    assert_eq!(
+        store.journal.segments(),
+        before,
+        "the disk has room, and a third is not worth it"
+    );
     compactor.room = 8 * SEGMENT;
     assert!(compactor.sweep(&stop).is_continue());
     let after = store.journal.segments();
     assert!(after.len() <= 8, "{after:?}");
     assert_eq!(inventory(&store).len(), 20);
     assert!(compactor.sweep(&stop).is_continue());
-    assert_eq!(store.journal.segments(), after, "moving them about frees nothing");
+    assert_eq!(
+        store.journal.segments(),
+        after,
+        "moving them about frees nothing"
+    );
     let full = &after[..after.len() - 1];
     assert!(
-        full.iter().all(|n| store.stats.live_bytes()[n] < SEGMENT * 9 / 10),
+        full.iter()
+            .all(|n| store.stats.live_bytes()[n] < SEGMENT * 9 / 10),
         "all of them end in what fitted nothing"
     );
 }
@@ -399,7 +537,11 @@ fn inventory(store: &DiskStore) -> Vec<PoolChunk> {
 async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_nothing_back() {
     let whole = SimDisk::new();
     let told = history(&whole, Arc::default()).await;
-    assert_eq!(told.retired, [2, 0, 1, 4], "the history compacts what it means to");
+    assert_eq!(
+        told.retired,
+        [2, 0, 1, 4],
+        "the history compacts what it means to"
+    );
     assert_eq!(told.buried, [0, 1, 8, 9, 10]);
     assert_eq!(told.promised, [2, 3, 4, 6, 7, 11, 12, 13, 14, 15, 5]);
     for at in 1..=whole.operations() + 4 {
@@ -410,25 +552,42 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
             let after = disk.crash(how, at);
             let context = format!("power cut at {at}, {how:?}");
             // The index is never trusted after a power cut.
-            let store = simulated(&after, Arc::default()).unwrap_or_else(|e| panic!("{context}: {e:?}"));
+            let store =
+                simulated(&after, Arc::default()).unwrap_or_else(|e| panic!("{context}: {e:?}"));
             let there = inventory(&store);
             for n in &told.promised {
-                assert!(there.contains(&key(&bytes(*n))), "{context}: {n} was promised and is lost");
+                assert!(
+                    there.contains(&key(&bytes(*n))),
+                    "{context}: {n} was promised and is lost"
+                );
             }
             for n in &told.buried {
-                assert!(!there.contains(&key(&bytes(*n))), "{context}: {n} was deleted and is back");
+                assert!(
+                    !there.contains(&key(&bytes(*n))),
+                    "{context}: {n} was deleted and is back"
+                );
             }
             // Recovery is idempotent, and the disk accepts writes afterwards.
-            let counts = (store.usage().pieces, store.usage().bytes, store.stats.live_bytes());
+            let counts = (
+                store.usage().pieces,
+                store.usage().bytes,
+                store.stats.live_bytes(),
+            );
             drop(store);
             let store = simulated(&after, Arc::default()).unwrap();
             assert_eq!(
                 counts,
-                (store.usage().pieces, store.usage().bytes, store.stats.live_bytes()),
+                (
+                    store.usage().pieces,
+                    store.usage().bytes,
+                    store.stats.live_bytes()
+                ),
                 "{context}"
             );
             assert_eq!(inventory(&store), there, "{context}");
-            try_put(&store, &bytes(77), 30).await.unwrap_or_else(|e| panic!("{context}: {e}"));
+            try_put(&store, &bytes(77), 30)
+                .await
+                .unwrap_or_else(|e| panic!("{context}: {e}"));
         }
     }
 }
@@ -443,7 +602,9 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
     drop(store);
     let mut state = 11u64;
     let mut rng = |sides: u64| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % sides
     };
     let mut noticed = 0;
@@ -465,7 +626,10 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
                 PieceCheck::Good => assert_eq!(content_of(&store, &content), content, "{context}"),
                 PieceCheck::Bad => noticed += 1,
                 PieceCheck::Absent => {
-                    assert!(store.lost() || corrupt.contains(&key), "{context}: {n} is gone without a word");
+                    assert!(
+                        store.lost() || corrupt.contains(&key),
+                        "{context}: {n} is gone without a word"
+                    );
                     noticed += 1;
                 }
             }
@@ -488,7 +652,11 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
             // Harmless flips may still load, such as changed whitespace or the case of a hex digit.
             if let Ok(read) = Superblock::load(folder.path()) {
                 assert_eq!(read.incarnation, made.incarnation, "byte {at}");
-                assert_eq!(<[u8; 32]>::from(read.key), <[u8; 32]>::from(made.key), "byte {at}");
+                assert_eq!(
+                    <[u8; 32]>::from(read.key),
+                    <[u8; 32]>::from(made.key),
+                    "byte {at}"
+                );
             }
         }
     }
@@ -497,7 +665,12 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
 /// Returns the indexed position of every piece.
 fn places(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
     let place = |key: PoolChunk| (key, store.locate(&key).unwrap().unwrap().position);
-    store.pieces(None, 1000).unwrap().into_iter().map(place).collect()
+    store
+        .pieces(None, 1000)
+        .unwrap()
+        .into_iter()
+        .map(place)
+        .collect()
 }
 
 /// After a kill, the index is either complete or as last flushed, and may then refer to deleted segments.
@@ -517,10 +690,16 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
             wait_idle(&store);
             let there = inventory(&store);
             for n in &told.promised {
-                assert!(there.contains(&key(&bytes(*n))), "{context}: {n} was promised and is lost");
+                assert!(
+                    there.contains(&key(&bytes(*n))),
+                    "{context}: {n} was promised and is lost"
+                );
             }
             for n in &told.buried {
-                assert!(!there.contains(&key(&bytes(*n))), "{context}: {n} was deleted and is back");
+                assert!(
+                    !there.contains(&key(&bytes(*n))),
+                    "{context}: {n} was deleted and is back"
+                );
             }
             // The live bytes of each segment match a recount of the pieces.
             let mut recount = std::collections::BTreeMap::new();
@@ -549,12 +728,30 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
 
 fn shard_header(content: &[u8], shard: &[u8], slot: u8, row_version: u64) -> PieceHeader {
     let digest = *blake3::hash(shard).as_bytes();
-    let shard = wmall_proto::chunk::Shard { digest, chunk_length: content.len() as u32 };
-    PieceHeader { slot, row_version, shard: Some(shard), ..header(content, 5) }
+    let shard = wmall_proto::chunk::Shard {
+        digest,
+        chunk_length: content.len() as u32,
+    };
+    PieceHeader {
+        slot,
+        row_version,
+        shard: Some(shard),
+        ..header(content, 5)
+    }
 }
 
-async fn put_shard(disk: &DiskStore, header: PieceHeader, shard: &[u8]) -> Result<SignedReceipt, RpcError> {
-    disk.put(header, vec![Bytes::copy_from_slice(shard)], crc32c::crc32c(shard), false).await
+async fn put_shard(
+    disk: &DiskStore,
+    header: PieceHeader,
+    shard: &[u8],
+) -> Result<SignedReceipt, RpcError> {
+    disk.put(
+        header,
+        vec![Bytes::copy_from_slice(shard)],
+        crc32c::crc32c(shard),
+        false,
+    )
+    .await
 }
 
 /// A disk held one slot of a replica set, then another. The first shard is still in its journal, and
@@ -565,11 +762,21 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     let store = simulated(&disk, Arc::default()).unwrap();
     let content = bytes(1);
     let (first, second) = (vec![2u8; 451], vec![3u8; 451]);
-    let (old, new) = (shard_header(&content, &first, 0, 3), shard_header(&content, &second, 4, 9));
+    let (old, new) = (
+        shard_header(&content, &first, 0, 3),
+        shard_header(&content, &second, 4, 9),
+    );
     put_shard(&store, old, &first).await.unwrap();
     let receipt = put_shard(&store, new, &second).await.unwrap().receipt;
-    assert_eq!((receipt.slot, receipt.digest), (4, *blake3::hash(&second).as_bytes()));
-    assert_eq!(receipt.length as usize, content.len(), "a receipt signs the length of the chunk");
+    assert_eq!(
+        (receipt.slot, receipt.digest),
+        (4, *blake3::hash(&second).as_bytes())
+    );
+    assert_eq!(
+        receipt.length as usize,
+        content.len(),
+        "a receipt signs the length of the chunk"
+    );
     let late = put_shard(&store, shard_header(&content, &first, 0, 4), &first).await;
     assert_eq!(late.unwrap_err().code, ErrorCode::StaleRow);
     store.follow(vec![committed(&content)], Some((5, 0)));
@@ -584,9 +791,22 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     drop(store);
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
     let located = store.locate(&key(&content)).unwrap().unwrap();
-    assert_eq!((located.slot, located.position, located.shard), (4, to, new.shard));
+    assert_eq!(
+        (located.slot, located.position, located.shard),
+        (4, to, new.shard)
+    );
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
     assert_eq!(store.read(&located, 0, 451).unwrap(), second);
     assert!(store.stamp(new).await.unwrap().is_some());
-    assert!(store.stamp(PieceHeader { shard: old.shard, ..new }).await.unwrap().is_none(), "another shard");
+    assert!(
+        store
+            .stamp(PieceHeader {
+                shard: old.shard,
+                ..new
+            })
+            .await
+            .unwrap()
+            .is_none(),
+        "another shard"
+    );
 }

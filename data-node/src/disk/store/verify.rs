@@ -41,7 +41,9 @@ impl DiskStore {
     pub(crate) fn look(&self, key: &PoolChunk) -> Result<Look, RpcError> {
         let mut before = None;
         for _ in 0..MAX_RELOCATION_RETRIES {
-            let Some(located) = self.locate(key)? else { return Ok(Look::Absent) };
+            let Some(located) = self.locate(key)? else {
+                return Ok(Look::Absent);
+            };
             if self.hashes_to(key, &located)? {
                 return Ok(Look::Good(located));
             }
@@ -62,8 +64,12 @@ impl DiskStore {
     /// finishes, even if the caller is cancelled.
     pub(crate) async fn look_in_turn(self: &Arc<Self>, key: PoolChunk) -> Result<Look, RpcError> {
         let busy = || {
-            let reason = format!("disk {} is busy with {TURNS} concurrent piece verifications", self.name);
-            RpcError::new(ErrorCode::Busy, reason).hint("try again; if this persists, the disk may be hung")
+            let reason = format!(
+                "disk {} is busy with {TURNS} concurrent piece verifications",
+                self.name
+            );
+            RpcError::new(ErrorCode::Busy, reason)
+                .hint("try again; if this persists, the disk may be hung")
         };
         let turn = tokio::time::timeout(PERMIT_TIMEOUT, self.turns.clone().acquire_owned()).await;
         let turn = turn.map_err(|_| busy())?.map_err(RpcError::internal)?;
@@ -73,7 +79,9 @@ impl DiskStore {
             drop(turn);
             looked
         };
-        tokio::task::spawn_blocking(looking).await.map_err(RpcError::internal)?
+        tokio::task::spawn_blocking(looking)
+            .await
+            .map_err(RpcError::internal)?
     }
 
     /// Verifies a piece and returns whether it is good, bad or absent. Blocking.
@@ -89,7 +97,8 @@ impl DiskStore {
     fn forget_cached(&self, key: &PoolChunk) -> Result<(), RpcError> {
         if let Some(located) = self.locate(key)? {
             let (segment, length) = (located.position.segment, located.length as usize);
-            self.journal.forget_cached(segment, located.payload_offset(), length);
+            self.journal
+                .forget_cached(segment, located.payload_offset(), length);
         }
         Ok(())
     }
@@ -102,7 +111,9 @@ impl DiskStore {
             let n = (located.length - at).min(1 << 20);
             match self.read(located, at, n as usize) {
                 Ok(bytes) => hasher.update(&bytes),
-                Err(error) if IoFault::of(&error) == IoFault::Process => return Err(starved(&error)),
+                Err(error) if IoFault::of(&error) == IoFault::Process => {
+                    return Err(starved(&error));
+                }
                 Err(error) => {
                     tracing::warn!(
                         name: "a_piece_can_t_be_read",
@@ -120,11 +131,15 @@ impl DiskStore {
     /// Verifies a piece that is suspected to be bad, and discards it if it is bad and not committed. Returns
     /// false if nothing was discarded; the caller should then report the piece. Blocking.
     pub(crate) fn discard_if_bad(&self, key: &PoolChunk) -> Result<bool, RpcError> {
-        let Some(located) = self.locate(key)? else { return Ok(false) };
+        let Some(located) = self.locate(key)? else {
+            return Ok(false);
+        };
         if must_stay(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
             return Ok(false);
         }
-        let Look::Bad(at) = self.look(key)? else { return Ok(false) };
+        let Look::Bad(at) = self.look(key)? else {
+            return Ok(false);
+        };
         self.found_bad(*key, at);
         Ok(true)
     }

@@ -50,7 +50,11 @@ impl DiskStore {
         if under_way >= Duration::from_millis(SLOW_DISK_MS) {
             return Err(stalled(&self.name, under_way));
         }
-        if self.stats.full() { Err(full(&self.name)) } else { Ok(()) }
+        if self.stats.full() {
+            Err(full(&self.name))
+        } else {
+            Ok(())
+        }
     }
 
     /// Stores a piece durably, indexes it and returns its receipt. The caller must have verified its hash.
@@ -61,21 +65,42 @@ impl DiskStore {
         crc: u32,
         cold: bool,
     ) -> Result<SignedReceipt, RpcError> {
-        let mut results = self.put_many(vec![NewPiece { header, parts, crc, cold }]).await;
+        let mut results = self
+            .put_many(vec![NewPiece {
+                header,
+                parts,
+                crc,
+                cold,
+            }])
+            .await;
         results.pop().unwrap_or_else(|| Err(stopping()))
     }
 
     /// Like [`Self::put`] for each piece, with one journal append for all of them.
-    pub(crate) async fn put_many(&self, pieces: Vec<NewPiece>) -> Vec<Result<SignedReceipt, RpcError>> {
+    pub(crate) async fn put_many(
+        &self,
+        pieces: Vec<NewPiece>,
+    ) -> Vec<Result<SignedReceipt, RpcError>> {
         if let Err(error) = self.check_writable() {
             return vec![Err(error); pieces.len()];
         }
         #[cfg(feature = "testing")]
         if crate::injected::active().false_receipts {
-            return pieces.iter().map(|piece| self.signer.promise(&piece.header, piece.length())).collect();
+            return pieces
+                .iter()
+                .map(|piece| self.signer.promise(&piece.header, piece.length()))
+                .collect();
         }
         let entry = |piece: NewPiece| {
-            let (length, NewPiece { header, parts, crc, cold }) = (piece.length(), piece);
+            let (
+                length,
+                NewPiece {
+                    header,
+                    parts,
+                    crc,
+                    cold,
+                },
+            ) = (piece.length(), piece);
             let record = Record {
                 kind: KIND_PIECE,
                 meta: header.encode(),
@@ -85,13 +110,22 @@ impl DiskStore {
             };
             (record, header, length)
         };
-        let results =
-            self.append(pieces.into_iter().map(entry).collect(), |due| Some(IndexOp::Pieces(due))).await;
+        let results = self
+            .append(pieces.into_iter().map(entry).collect(), |due| {
+                Some(IndexOp::Pieces(due))
+            })
+            .await;
         let moved = || {
-            RpcError::new(ErrorCode::StaleRow, "the slot moved while the piece was being written")
-                .hint("refresh the cluster map and retry")
+            RpcError::new(
+                ErrorCode::StaleRow,
+                "the slot moved while the piece was being written",
+            )
+            .hint("refresh the cluster map and retry")
         };
-        results.into_iter().map(|result| result?.ok_or_else(moved)).collect()
+        results
+            .into_iter()
+            .map(|result| result?.ok_or_else(moved))
+            .collect()
     }
 
     /// Durably retains an already stored piece for another upload, and returns a receipt. Returns `None` if
@@ -101,13 +135,22 @@ impl DiskStore {
         header: PieceHeader,
     ) -> Result<Option<SignedReceipt>, RpcError> {
         // Verify the data first: an index entry alone does not justify a receipt.
-        let Look::Good(located) = self.look_in_turn(header.key()).await? else { return Ok(None) };
+        let Look::Good(located) = self.look_in_turn(header.key()).await? else {
+            return Ok(None);
+        };
         if located.slot != header.slot || !located.matches_header(&header) {
             return Ok(None);
         }
-        let record = Record { kind: KIND_STAMP, meta: header.encode(), ..Record::default() };
+        let record = Record {
+            kind: KIND_STAMP,
+            meta: header.encode(),
+            ..Record::default()
+        };
         let stamp = |mut due: Vec<_>| due.pop().map(|(due, at)| IndexOp::Stamp(due, at));
-        self.append(vec![(record, header, located.length)], stamp).await.pop().unwrap_or(Ok(None))
+        self.append(vec![(record, header, located.length)], stamp)
+            .await
+            .pop()
+            .unwrap_or(Ok(None))
     }
 
     /// Appends records, each with the header and length of its piece. Waits until the index writer has indexed
@@ -122,7 +165,11 @@ impl DiskStore {
         for (record, header, length) in entries {
             let (sender, receiver) = oneshot::channel();
             records.push(record);
-            due.push(DueReceipt { header, length, sender });
+            due.push(DueReceipt {
+                header,
+                length,
+                sender,
+            });
             receivers.push(receiver);
         }
         let (work, name, stats) = (self.work.clone(), self.name.clone(), self.stats.clone());
@@ -137,7 +184,8 @@ impl DiskStore {
                 if error == AppendError::Full {
                     stats.set_full(true);
                 }
-                due.into_iter().for_each(|due| drop(due.sender.send(Err(append_failed(&name, &error)))));
+                due.into_iter()
+                    .for_each(|due| drop(due.sender.send(Err(append_failed(&name, &error)))));
             }
         });
         let mut results = Vec::with_capacity(receivers.len());

@@ -19,15 +19,27 @@ fn disks(spec: &[(u32, u64, u64)]) -> Vec<DiskSpace> {
 }
 
 fn pool(scheme: &str, bytes: u64) -> PoolNeed {
-    PoolNeed { scheme: scheme.parse().unwrap(), bytes }
+    PoolNeed {
+        scheme: scheme.parse().unwrap(),
+        bytes,
+    }
 }
 
 #[test]
 fn equal_disks_are_used_whole_and_the_alarm_is_at_seven_tenths() {
-    let five = disks(&[(1, 100, 0), (2, 100, 0), (3, 100, 0), (4, 100, 0), (5, 100, 0)]);
+    let five = disks(&[
+        (1, 100, 0),
+        (2, 100, 0),
+        (3, 100, 0),
+        (4, 100, 0),
+        (5, 100, 0),
+    ]);
     let at = |bytes| capacity(&five, &[pool("3x", bytes)]);
     let report = at(116);
-    assert_eq!((report.total_bytes, report.needed_bytes, report.level), (498, 348, CapacityLevel::Safe));
+    assert_eq!(
+        (report.total_bytes, report.needed_bytes, report.level),
+        (498, 348, CapacityLevel::Safe)
+    );
     // 498 rather than 500, because all three slots hold the same number of bytes.
     assert_eq!(at(117).level, CapacityLevel::Warning);
     assert_eq!(at(142).level, CapacityLevel::Danger);
@@ -43,10 +55,24 @@ fn what_the_zone_rule_forbids_is_no_room() {
     // Three copies on two nodes do not fit at all.
     let two = disks(&[(1, 1000, 0), (2, 1000, 0)]);
     let report = capacity(&two, &[pool("3x", 10)]);
-    assert_eq!((report.total_bytes, report.ratio_ppm), (0, CapacityReport::NO_ROOM_PPM));
-    assert_eq!(report.level, CapacityLevel::Danger, "no reason to stop writes");
+    assert_eq!(
+        (report.total_bytes, report.ratio_ppm),
+        (0, CapacityReport::NO_ROOM_PPM)
+    );
+    assert_eq!(
+        report.level,
+        CapacityLevel::Danger,
+        "no reason to stop writes"
+    );
     // Erasure coding uses all the capacity of six nodes in three zones, with two shards per zone.
-    let six = disks(&[(1, 60, 0), (1, 60, 0), (2, 60, 0), (2, 60, 0), (3, 60, 0), (3, 60, 0)]);
+    let six = disks(&[
+        (1, 60, 0),
+        (1, 60, 0),
+        (2, 60, 0),
+        (2, 60, 0),
+        (3, 60, 0),
+        (3, 60, 0),
+    ]);
     assert_eq!(capacity(&six, &[pool("rs:4+2", 100)]).total_bytes, 360);
     assert_eq!(capacity(&six, &[pool("rs:4+2", 100)]).needed_bytes, 150);
 }
@@ -56,8 +82,14 @@ fn what_is_held_counts_and_so_do_dead_bytes_and_losses() {
     let mut four = disks(&[(1, 100, 90), (2, 100, 90), (3, 100, 90), (4, 200, 10)]);
     let report = capacity(&four, &[pool("2x", 60)]);
     // The metadata accounts for 120 bytes and the disks report 280, out of 500 usable.
-    assert_eq!((report.overall_ppm, report.held_ppm, report.ratio_ppm), (240_000, 560_000, 560_000));
-    assert_eq!((report.fullest_ppm, report.fullest_disk), (900_000, Some("data-3/disk-1".into())));
+    assert_eq!(
+        (report.overall_ppm, report.held_ppm, report.ratio_ppm),
+        (240_000, 560_000, 560_000)
+    );
+    assert_eq!(
+        (report.fullest_ppm, report.fullest_disk),
+        (900_000, Some("data-3/disk-1".into()))
+    );
     let node = report.without_largest_node.unwrap();
     assert_eq!((node.name.as_str(), node.ratio_ppm), ("data-4", 400_000));
     four[1].dead_bytes = 30;
@@ -68,21 +100,37 @@ fn what_is_held_counts_and_so_do_dead_bytes_and_losses() {
 
 #[test]
 fn one_tiny_disk_that_is_full_stops_nobody() {
-    let mut five = disks(&[(1, 100, 10), (2, 100, 10), (3, 100, 10), (4, 100, 10), (5, 1, 1)]);
+    let mut five = disks(&[
+        (1, 100, 10),
+        (2, 100, 10),
+        (3, 100, 10),
+        (4, 100, 10),
+        (5, 1, 1),
+    ]);
     five[4].dead_bytes = u64::MAX;
     let report = capacity(&five, &[pool("3x", 10)]);
-    assert_eq!((report.level, report.fullest_ppm), (CapacityLevel::Safe, 1_000_000));
+    assert_eq!(
+        (report.level, report.fullest_ppm),
+        (CapacityLevel::Safe, 1_000_000)
+    );
     assert!(report.ratio_ppm < 150_000, "{report:?}");
     // Three copies on three nodes need every node, so a full node is treated like a missing one.
     let mut three = disks(&[(1, 100, 50), (2, 100, 50), (3, 1, 1)]);
     for said in [1, 40, 100] {
         three[2].max_bytes = said;
         three[2].used_bytes = said;
-        assert!(capacity(&three, &[pool("3x", 50)]).level < CapacityLevel::WritesStopped, "{said}");
+        assert!(
+            capacity(&three, &[pool("3x", 50)]).level < CapacityLevel::WritesStopped,
+            "{said}"
+        );
     }
     three[0].used_bytes = 92;
     three[1].used_bytes = 92;
-    assert_eq!(capacity(&three, &[pool("3x", 92)]).level, CapacityLevel::WritesStopped, "all are full");
+    assert_eq!(
+        capacity(&three, &[pool("3x", 92)]).level,
+        CapacityLevel::WritesStopped,
+        "all are full"
+    );
 }
 
 proptest! {

@@ -39,7 +39,11 @@ impl Planner<'_> {
             if !moves_now && group.live() < group.slots.len() {
                 continue;
             }
-            let row: Vec<&DiskFact> = group.slots.iter().filter_map(|s| self.disk(s.disk)).collect();
+            let row: Vec<&DiskFact> = group
+                .slots
+                .iter()
+                .filter_map(|s| self.disk(s.disk))
+                .collect();
             if row.len() < group.slots.len() {
                 continue;
             }
@@ -65,8 +69,9 @@ impl Planner<'_> {
                 if moves_now || !self.has_outbound_budget(from.candidate.disk, group.slot_bytes) {
                     return None;
                 }
-                let within =
-                    |to: &&&DiskFact| self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half);
+                let within = |to: &&&DiskFact| {
+                    self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half)
+                };
                 let best = fitting.iter().filter(within);
                 let best = best.min_by(|a, b| self.loads.compare(group.key, a, b))?;
                 Some((slot, best.candidate.disk))

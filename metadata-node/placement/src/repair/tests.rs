@@ -7,8 +7,15 @@ use wmall_proto::{NodeName, PgId, PoolId, ZoneName};
 use super::*;
 use crate::plan::{PlannedMove, Reason, RepairPlan};
 
-const POLICY: Policy = Policy { together_ms: 1000, override_halt: false };
-const BUDGET: Budget = Budget { to_disk: 8, from_disk: 4, ..Budget::ALL };
+const POLICY: Policy = Policy {
+    together_ms: 1000,
+    override_halt: false,
+};
+const BUDGET: Budget = Budget {
+    to_disk: 8,
+    from_disk: 4,
+    ..Budget::ALL
+};
 
 fn disk(n: u32, zone: u32) -> DiskFact {
     let candidate = Candidate {
@@ -30,13 +37,21 @@ fn disk(n: u32, zone: u32) -> DiskFact {
 }
 
 fn at(disk: u32) -> SlotFact {
-    SlotFact { disk: DiskId(disk), sources: vec![], arriving: false, piece: PieceState::Live }
+    SlotFact {
+        disk: DiskId(disk),
+        sources: vec![],
+        arriving: false,
+        piece: PieceState::Live,
+    }
 }
 
 /// Builds a cluster with one disk per node and all pieces live. `rows` lists the disk numbers of each replica
 /// set.
 pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
-    let disks = zones.iter().enumerate().map(|(i, &zone)| disk(i as u32 + 1, zone));
+    let disks = zones
+        .iter()
+        .enumerate()
+        .map(|(i, &zone)| disk(i as u32 + 1, zone));
     let group = |(number, row): (usize, &&[u32])| GroupFact {
         key: (PoolId(1), PgId(number as u32)),
         row_version: 7,
@@ -67,12 +82,24 @@ fn set_disk_state(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u
 /// Applies a plan as the state machine would.
 fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
     for planned in &plan.moves {
-        let group = snapshot.groups.iter_mut().find(|g| g.key == planned.group).unwrap();
+        let group = snapshot
+            .groups
+            .iter_mut()
+            .find(|g| g.key == planned.group)
+            .unwrap();
         let slot = &mut group.slots[usize::from(planned.slot)];
-        assert_eq!((group.row_version, slot.disk), (planned.row_version, planned.from));
+        assert_eq!(
+            (group.row_version, slot.disk),
+            (planned.row_version, planned.from)
+        );
         // Keep the piece state, so that an unresponsive source does not count as live.
         let (sources, piece) = (vec![planned.from], slot.piece);
-        *slot = SlotFact { disk: planned.to, sources, arriving: true, piece };
+        *slot = SlotFact {
+            disk: planned.to,
+            sources,
+            arriving: true,
+            piece,
+        };
         group.row_version += 1;
     }
 }
@@ -91,19 +118,33 @@ fn plan(snapshot: &Snapshot) -> RepairPlan {
 }
 
 fn moved(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
-    plan.moves.iter().map(|m| (m.group.1.0, m.slot, m.from.0, m.to.0, m.reason)).collect()
+    plan.moves
+        .iter()
+        .map(|m| (m.group.1.0, m.slot, m.from.0, m.to.0, m.reason))
+        .collect()
 }
 
 #[test]
 fn a_disk_that_is_down_is_replaced_under_the_zone_rule_and_a_suspect_one_waits() {
     let mut c = cluster(&[1, 2, 3, 3, 1], &[&[1, 2, 3], &[1, 2, 4]]);
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
-    assert_eq!(plan(&c), RepairPlan::default(), "margin 1, so there is a grace");
+    assert_eq!(
+        plan(&c),
+        RepairPlan::default(),
+        "margin 1, so there is a grace"
+    );
     set_disk_state(&mut c, 1, DiskState::Down, 5);
     let planned = plan(&c);
-    assert_eq!(moved(&planned), [(0, 0, 1, 5, Reason::Lost), (1, 0, 1, 5, Reason::Lost)]);
+    assert_eq!(
+        moved(&planned),
+        [(0, 0, 1, 5, Reason::Lost), (1, 0, 1, 5, Reason::Lost)]
+    );
     apply(&mut c, &planned);
-    assert_eq!(plan(&c), RepairPlan::default(), "what is on its way is not planned again");
+    assert_eq!(
+        plan(&c),
+        RepairPlan::default(),
+        "what is on its way is not planned again"
+    );
     arrive(&mut c);
     assert_eq!(plan(&c), RepairPlan::default());
 }
@@ -113,7 +154,11 @@ fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3], &[1, 2, 4], &[1, 4, 5]]);
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
-    let tight = Budget { to_disk: 1, from_disk: 1, ..Budget::ALL };
+    let tight = Budget {
+        to_disk: 1,
+        from_disk: 1,
+        ..Budget::ALL
+    };
     let planned = plan_repairs(&c, &POLICY, &tight);
     assert_eq!(planned.moves[0].group.1.0, 0, "one piece left");
     assert_eq!(planned.moves[1].group.1.0, 1, "likewise");
@@ -126,15 +171,27 @@ fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
 #[test]
 fn budget_is_reserved_for_groups_at_margin_zero() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3][..]; 6]);
-    let budget = Budget { to_disk: 4, from_disk: 4, ..Budget::ALL };
+    let budget = Budget {
+        to_disk: 4,
+        from_disk: 4,
+        ..Budget::ALL
+    };
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let first = plan_repairs(&c, &POLICY, &budget);
     assert_eq!((first.moves.len(), first.waiting[&Reason::Lost]), (3, 3));
     apply(&mut c, &first);
-    assert_eq!(plan_repairs(&c, &POLICY, &budget).moves, [], "they wait for one another");
+    assert_eq!(
+        plan_repairs(&c, &POLICY, &budget).moves,
+        [],
+        "they wait for one another"
+    );
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
-    assert_eq!(moved(&planned), [(3, 0, 1, 4, Reason::Lost)], "one piece left");
+    assert_eq!(
+        moved(&planned),
+        [(3, 0, 1, 4, Reason::Lost)],
+        "one piece left"
+    );
 }
 
 /// Disks 5 and 6 are on the same node, and all slots of disk 1 must move to them.
@@ -145,17 +202,32 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
     c.disks.get_mut(&DiskId(6)).unwrap().candidate.node = other;
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     let to = |c: &Snapshot, disk_bytes: u64, link_bytes: u64| {
-        let budget = Budget { disk_bytes, link_bytes, ..Budget::ALL };
+        let budget = Budget {
+            disk_bytes,
+            link_bytes,
+            ..Budget::ALL
+        };
         let planned = plan_repairs(c, &POLICY, &budget);
         let mut counts = [5, 6].map(|disk| planned.moves.iter().filter(|m| m.to.0 == disk).count());
         counts.sort_unstable();
         counts
     };
     assert_eq!(to(&c, u64::MAX, u64::MAX), [12, 12]);
-    assert_eq!(to(&c, 1600, u64::MAX), [8, 8], "half of it for what can wait");
+    assert_eq!(
+        to(&c, 1600, u64::MAX),
+        [8, 8],
+        "half of it for what can wait"
+    );
     assert_eq!(to(&c, u64::MAX, 1600), [4, 4], "the two share a link");
-    assert_eq!(to(&c, 50, u64::MAX), [4, 4], "a long slot counts for an eighth");
-    let budget = Budget { link_bytes: 1600, ..Budget::ALL };
+    assert_eq!(
+        to(&c, 50, u64::MAX),
+        [4, 4],
+        "a long slot counts for an eighth"
+    );
+    let budget = Budget {
+        link_bytes: 1600,
+        ..Budget::ALL
+    };
     let some = plan_repairs(&c, &POLICY, &budget);
     apply(&mut c, &some);
     assert_eq!(to(&c, u64::MAX, 1600), [0, 0], "what is on its way counts");
@@ -171,15 +243,29 @@ fn what_is_lost_is_bounded_by_slots_and_not_by_bytes() {
     let rows = [&[&[1, 2, 3][..]; 8][..], &[&[2, 3, 4][..]; 8][..]].concat();
     let mut c = cluster(&[1, 2, 3, 4, 5], &rows);
     c.disks.get_mut(&DiskId(4)).unwrap().draining = true;
-    let budget = Budget { disk_bytes: 400, link_bytes: 400, ..Budget::ALL };
+    let budget = Budget {
+        disk_bytes: 400,
+        link_bytes: 400,
+        ..Budget::ALL
+    };
     let drained = plan_repairs(&c, &POLICY, &budget);
     assert!(!drained.moves.is_empty());
     apply(&mut c, &drained);
-    assert!(plan_repairs(&c, &POLICY, &budget).moves.is_empty(), "the drain has its part");
+    assert!(
+        plan_repairs(&c, &POLICY, &budget).moves.is_empty(),
+        "the drain has its part"
+    );
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
-    let lost = planned.moves.iter().filter(|m| m.reason == Reason::Lost).count();
-    assert_eq!(lost, 12, "eight, and four that were on their way there: {planned:?}");
+    let lost = planned
+        .moves
+        .iter()
+        .filter(|m| m.reason == Reason::Lost)
+        .count();
+    assert_eq!(
+        lost, 12,
+        "eight, and four that were on their way there: {planned:?}"
+    );
 }
 
 #[test]
@@ -191,13 +277,27 @@ fn what_is_suspect_together_is_not_replaced_in_haste() {
     assert_eq!(plan(&c), RepairPlan::default(), "two of five");
     let now = c.now_ms;
     set_disk_state(&mut c, 1, DiskState::Down, now);
-    assert_eq!(plan(&c), RepairPlan::default(), "one of the two was found down a moment before the other");
+    assert_eq!(
+        plan(&c),
+        RepairPlan::default(),
+        "one of the two was found down a moment before the other"
+    );
     set_disk_state(&mut c, 1, DiskState::Down, now - POLICY.together_ms);
-    assert!(!plan(&c).moves.is_empty(), "two losses, one after the other");
-    let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8, 9], &[&[1, 2, 3], &[4, 5, 6], &[7, 8, 9]]);
+    assert!(
+        !plan(&c).moves.is_empty(),
+        "two losses, one after the other"
+    );
+    let mut c = cluster(
+        &[1, 2, 3, 4, 5, 6, 7, 8, 9],
+        &[&[1, 2, 3], &[4, 5, 6], &[7, 8, 9]],
+    );
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
-    assert_eq!(plan(&c).moves.len(), 1, "two of nine, and a group that has one left");
+    assert_eq!(
+        plan(&c).moves.len(),
+        1,
+        "two of nine, and a group that has one left"
+    );
 }
 
 /// Two of three shards are needed. Slot 0 was moving from disk 1 to disk 4 when disk 4 died, and then disk 3
@@ -211,8 +311,15 @@ fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
     set_disk_state(&mut c, 4, DiskState::Down, 0);
     set_disk_state(&mut c, 3, DiskState::Down, 5000);
     let planned = plan(&c);
-    assert!(matches!(moved(&planned)[..], [(0, 0, 4, _, Reason::Lost)]), "{planned:?}");
-    assert_eq!(planned.waiting, BTreeMap::from([(Reason::Lost, 1)]), "one slot of a row at a time");
+    assert!(
+        matches!(moved(&planned)[..], [(0, 0, 4, _, Reason::Lost)]),
+        "{planned:?}"
+    );
+    assert_eq!(
+        planned.waiting,
+        BTreeMap::from([(Reason::Lost, 1)]),
+        "one slot of a row at a time"
+    );
     set_disk_state(&mut c, 1, DiskState::Down, 10_000);
     assert_eq!(plan(&c), RepairPlan::default(), "now it can't be read");
 }
@@ -236,11 +343,20 @@ fn unreadable_group_is_not_moved_unless_empty() {
 fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2], &[1, 2], &[1, 2], &[3, 4]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
-    let budget = Budget { to_disk: 9, from_disk: 2, ..Budget::ALL };
+    let budget = Budget {
+        to_disk: 9,
+        from_disk: 2,
+        ..Budget::ALL
+    };
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(planned.moves.len(), 2);
     assert_eq!(planned.waiting[&Reason::Drain], 1);
-    assert!(planned.moves.iter().all(|m| m.to.0 > 2 && m.reason == Reason::Drain));
+    assert!(
+        planned
+            .moves
+            .iter()
+            .all(|m| m.to.0 > 2 && m.reason == Reason::Drain)
+    );
     set_disk_state(&mut c, 3, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(planned.moves[0].reason, Reason::Lost, "{planned:?}");
@@ -250,7 +366,11 @@ fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
 fn the_rule_yields_to_a_loss_and_to_nothing_else_and_is_restored_later() {
     let mut c = cluster(&[1, 2, 3, 3], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
-    assert_eq!(plan(&c).stuck[&Reason::Drain], 1, "only zone 3 has room, and has its share");
+    assert_eq!(
+        plan(&c).stuck[&Reason::Drain],
+        1,
+        "only zone 3 has room, and has its share"
+    );
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = plan(&c);
     assert_eq!(moved(&planned), [(0, 0, 1, 4, Reason::Lost)]);
@@ -278,15 +398,26 @@ fn a_full_disk_takes_nothing() {
 
 #[test]
 fn too_much_at_once_halts_and_one_after_another_does_not() {
-    let rows: Vec<Vec<u32>> = (0..8).map(|i| (0..3).map(|k| (i + 2 * k) % 8 + 1).collect()).collect();
+    let rows: Vec<Vec<u32>> = (0..8)
+        .map(|i| (0..3).map(|k| (i + 2 * k) % 8 + 1).collect())
+        .collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 3, 5] {
         set_disk_state(&mut c, d, DiskState::Down, u64::from(d) * 100);
     }
     let planned = plan(&c);
-    assert_eq!((planned.halted.as_ref().unwrap().disks.len(), planned.moves.len()), (3, 0));
-    let go_on = Policy { override_halt: true, ..POLICY };
+    assert_eq!(
+        (
+            planned.halted.as_ref().unwrap().disks.len(),
+            planned.moves.len()
+        ),
+        (3, 0)
+    );
+    let go_on = Policy {
+        override_halt: true,
+        ..POLICY
+    };
     assert!(!plan_repairs(&c, &go_on, &BUDGET).moves.is_empty());
     set_disk_state(&mut c, 5, DiskState::Down, 10_000);
     assert!(plan(&c).halted.is_none(), "two, and one later");
@@ -305,14 +436,20 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
     assert!(plan(&fresh).halted.is_some());
     let mut one = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     set_disk_state(&mut one, 1, DiskState::Down, 999_500);
-    assert_eq!(plan(&one), RepairPlan::default(), "others may follow within a second");
+    assert_eq!(
+        plan(&one),
+        RepairPlan::default(),
+        "others may follow within a second"
+    );
     one.now_ms += 1000;
     assert!(!plan(&one).moves.is_empty());
 }
 
 #[test]
 fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
-    let rows: Vec<Vec<u32>> = (0..60).map(|i| (0..3).map(|k| (i + k) % 5 + 1).collect()).collect();
+    let rows: Vec<Vec<u32>> = (0..60)
+        .map(|i| (0..3).map(|k| (i + k) % 5 + 1).collect())
+        .collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 2, 3, 4, 5], &rows);
     assert_eq!(plan(&c), RepairPlan::default(), "even");
@@ -324,7 +461,10 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
         if planned.moves.is_empty() {
             break;
         }
-        assert!(planned.moves.iter().all(|m| m.to == DiskId(6)), "{planned:?}");
+        assert!(
+            planned.moves.iter().all(|m| m.to == DiskId(6)),
+            "{planned:?}"
+        );
         count += planned.moves.len();
         apply(&mut c, &planned);
         arrive(&mut c);
@@ -340,12 +480,19 @@ fn slot_with_max_sources_can_only_move_back() {
     let slot = &mut c.groups[0].slots[0];
     (slot.arriving, slot.sources) = (true, (5..9).map(DiskId).collect());
     set_disk_state(&mut c, 1, DiskState::Down, 0);
-    assert!(matches!(moved(&plan(&c))[..], [(0, 0, 1, 5..9, Reason::Lost)]), "{:?}", plan(&c));
+    assert!(
+        matches!(moved(&plan(&c))[..], [(0, 0, 1, 5..9, Reason::Lost)]),
+        "{:?}",
+        plan(&c)
+    );
     for disk in 5..9 {
         c.disks.get_mut(&DiskId(disk)).unwrap().last_bytes = 0;
     }
     let planned = plan(&c);
-    assert_eq!((moved(&planned), planned.stuck), (vec![], BTreeMap::from([(Reason::Lost, 1)])));
+    assert_eq!(
+        (moved(&planned), planned.stuck),
+        (vec![], BTreeMap::from([(Reason::Lost, 1)]))
+    );
     c.groups[0].slots[0].sources.pop();
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Lost)]);
 }
@@ -376,14 +523,23 @@ fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
 
 #[test]
 fn a_weight_of_zero_gives_everything_away() {
-    let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2], &[2, 1], &[1, 3], &[4, 1], &[3, 4]]);
+    let mut c = cluster(
+        &[1, 2, 3, 4],
+        &[&[1, 2], &[2, 1], &[1, 3], &[4, 1], &[3, 4]],
+    );
     c.disks.get_mut(&DiskId(1)).unwrap().candidate.weight = 0;
     for _ in 0..10 {
         let planned = plan(&c);
         apply(&mut c, &planned);
         arrive(&mut c);
     }
-    assert!(c.groups.iter().all(|g| g.slots.iter().all(|s| s.disk != DiskId(1))), "{:?}", c.groups);
+    assert!(
+        c.groups
+            .iter()
+            .all(|g| g.slots.iter().all(|s| s.disk != DiskId(1))),
+        "{:?}",
+        c.groups
+    );
 }
 
 /// Plans and completes moves until none are left, and returns their number.
@@ -441,14 +597,22 @@ fn stalled_move_does_not_block_rebalancing() {
 
 #[test]
 fn a_paused_drain_is_no_matter_of_balance() {
-    let rows: Vec<Vec<u32>> = (0..30).map(|i| vec![1 + i % 3, 1 + (i + 1) % 3, 4]).collect();
+    let rows: Vec<Vec<u32>> = (0..30)
+        .map(|i| vec![1 + i % 3, 1 + (i + 1) % 3, 4])
+        .collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 1, 1, 1, 1], &rows);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     (first.draining, first.drain_paused) = (true, true);
     for _ in 0..50 {
         let planned = plan(&c);
-        assert!(planned.moves.iter().all(|m| m.from != DiskId(1) && m.to != DiskId(1)), "{planned:?}");
+        assert!(
+            planned
+                .moves
+                .iter()
+                .all(|m| m.from != DiskId(1) && m.to != DiskId(1)),
+            "{planned:?}"
+        );
         if planned.moves.is_empty() {
             return;
         }
@@ -465,13 +629,20 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     (first.draining, first.successor) = (true, Some(DiskId(5)));
     let planned = moved(&plan(&c));
-    assert!(planned.contains(&(0, 0, 1, 5, Reason::Drain)), "{planned:?}");
+    assert!(
+        planned.contains(&(0, 0, 1, 5, Reason::Drain)),
+        "{planned:?}"
+    );
     assert!(
         planned.contains(&(1, 0, 1, 4, Reason::Drain)),
         "zone 2 has its piece of the second row: {planned:?}"
     );
     // If the successor has no budget left, the move waits for it.
-    let full = Budget { to_disk: 0, from_disk: 4, ..Budget::ALL };
+    let full = Budget {
+        to_disk: 0,
+        from_disk: 4,
+        ..Budget::ALL
+    };
     let plan = plan_repairs(&c, &POLICY, &full);
     assert_eq!((plan.moves.len(), plan.waiting[&Reason::Drain]), (0, 2));
 }
@@ -479,9 +650,16 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
 #[test]
 fn wider_group_goes_first_at_equal_margin() {
     // Both have margin 1: five shards are live where four are needed, and two copies where one is needed.
-    let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3], &[1, 2, 3, 4, 5, 6]]);
+    let mut c = cluster(
+        &[1, 2, 3, 4, 5, 6, 7, 8],
+        &[&[1, 2, 3], &[1, 2, 3, 4, 5, 6]],
+    );
     c.groups[1].needed = 4;
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = moved(&plan(&c));
-    assert_eq!(planned.iter().map(|m| m.0).collect::<Vec<_>>(), [1, 0], "{planned:?}");
+    assert_eq!(
+        planned.iter().map(|m| m.0).collect::<Vec<_>>(),
+        [1, 0],
+        "{planned:?}"
+    );
 }

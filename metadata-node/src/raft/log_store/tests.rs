@@ -26,7 +26,10 @@ fn openraft_s_own_storage_suite_passes() {
 
 fn entry(term: u64, index: u64, size: usize) -> Entry {
     let log_id = LogId::new(CommittedLeaderId::new(term, 1), index);
-    Entry { log_id, payload: EntryPayload::Normal(Bytes::from(vec![index as u8; size])) }
+    Entry {
+        log_id,
+        payload: EntryPayload::Normal(Bytes::from(vec![index as u8; size])),
+    }
 }
 
 async fn append(log: &mut LogStore, entries: Vec<Entry>) {
@@ -53,7 +56,10 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
     assert_eq!(state.last_purged_log_id, Some(entry(1, 2, 0).log_id));
     assert_eq!(state.last_log_id, Some(entry(2, 5, 0).log_id));
     let entries = log.try_get_log_entries(..).await.unwrap();
-    assert_eq!(entries, vec![entry(1, 3, 100), entry(1, 4, 100), entry(2, 5, 10)]);
+    assert_eq!(
+        entries,
+        vec![entry(1, 3, 100), entry(1, 4, 100), entry(2, 5, 10)]
+    );
 }
 
 /// A saved commit position is ignored if the log does not reach it or a later leader replaced that entry.
@@ -108,7 +114,12 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     // The journal writes the last batch's sync marker after a short idle period.
     let path = folder.path().join("0000000000.seg");
     // Ignore the end of the segment, which holds a copy of its header.
-    let written = |bytes: &[u8]| bytes[..bytes.len() - 4096].iter().rposition(|&b| b != 0).unwrap_or(0);
+    let written = |bytes: &[u8]| {
+        bytes[..bytes.len() - 4096]
+            .iter()
+            .rposition(|&b| b != 0)
+            .unwrap_or(0)
+    };
     let length = written(&std::fs::read(&path).unwrap());
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
     let content = loop {
@@ -126,7 +137,10 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
         file.write_all_at(bytes, 0).unwrap();
     };
     let mut log = open().unwrap();
-    let (whole, vote) = (log.try_get_log_entries(..).await.unwrap(), log.read_vote().await.unwrap());
+    let (whole, vote) = (
+        log.try_get_log_entries(..).await.unwrap(),
+        log.read_vote().await.unwrap(),
+    );
     assert_eq!(whole.len(), 40);
     drop(log);
     let mut refused = 0;
@@ -138,7 +152,11 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
         restore(&rotten);
         match open() {
             Ok(mut log) => {
-                assert_eq!(log.try_get_log_entries(..).await.unwrap(), whole, "flip at {at}");
+                assert_eq!(
+                    log.try_get_log_entries(..).await.unwrap(),
+                    whole,
+                    "flip at {at}"
+                );
                 assert_eq!(log.read_vote().await.unwrap(), vote, "flip at {at}");
             }
             Err(LogStoreError::Journal(_)) => refused += 1,
@@ -147,7 +165,10 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     }
     restore(&content);
     open().unwrap();
-    assert!(refused > 900, "{refused} of 1000 refused; padding is of no consequence");
+    assert!(
+        refused > 900,
+        "{refused} of 1000 refused; padding is of no consequence"
+    );
 }
 
 /// The expected contents of the log after a sequence of steps.
@@ -190,7 +211,13 @@ fn steps() -> Vec<Step> {
 
 /// Opens a log on a simulated disk, with segments small enough that purges retire some.
 fn open_simulated(disk: &SimDisk) -> Result<LogStore, LogStoreError> {
-    LogStore::open_on(Arc::new(disk.clone()), ([1; 16], |n| [n as u8; 16]), (1, "test"), 4096, || ())
+    LogStore::open_on(
+        Arc::new(disk.clone()),
+        ([1; 16], |n| [n as u8; 16]),
+        (1, "test"),
+        4096,
+        || (),
+    )
 }
 
 /// Runs the steps until one fails. Returns the acknowledged state, and the state that the failed step would
@@ -198,7 +225,9 @@ fn open_simulated(disk: &SimDisk) -> Result<LogStore, LogStoreError> {
 async fn history(disk: &SimDisk) -> (Told, Told) {
     use openraft::storage::RaftLogStorageExt;
     let mut told = Told::default();
-    let Ok(mut log) = open_simulated(disk) else { return (told.clone(), told) };
+    let Ok(mut log) = open_simulated(disk) else {
+        return (told.clone(), told);
+    };
     for step in steps() {
         let mut next = told.clone();
         let done = match step {
@@ -207,8 +236,11 @@ async fn history(disk: &SimDisk) -> (Told, Told) {
                 log.save_vote(&Vote::new(term, 2)).await.is_ok()
             }
             Step::Append(term, range) => {
-                let entries: Vec<Entry> = range.map(|i| entry(term, i, 100 + i as usize * 31)).collect();
-                next.entries.extend(entries.iter().map(|e| (e.log_id.index, e.clone())));
+                let entries: Vec<Entry> = range
+                    .map(|i| entry(term, i, 100 + i as usize * 31))
+                    .collect();
+                next.entries
+                    .extend(entries.iter().map(|e| (e.log_id.index, e.clone())));
                 log.blocking_append(entries).await.is_ok()
             }
             Step::Truncate(from) => {
@@ -233,25 +265,50 @@ async fn history(disk: &SimDisk) -> (Told, Told) {
 async fn found(log: &mut LogStore) -> Told {
     let entries = log.try_get_log_entries(..).await.unwrap();
     let entries = entries.into_iter().map(|e| (e.log_id.index, e)).collect();
-    Told { vote: log.read_vote().await.unwrap(), entries, purged: log.purged() }
+    Told {
+        vote: log.read_vote().await.unwrap(),
+        entries,
+        purged: log.purged(),
+    }
 }
 
 /// Asserts that the log holds everything acknowledged, plus at most all or part of the failed step.
 fn check(told: &Told, next: &Told, there: &Told, context: &str) {
-    assert!([told.vote, next.vote].contains(&there.vote), "{context}: {:?}", there.vote);
-    assert!([told.purged, next.purged].contains(&there.purged), "{context}: {:?}", there.purged);
+    assert!(
+        [told.vote, next.vote].contains(&there.vote),
+        "{context}: {:?}",
+        there.vote
+    );
+    assert!(
+        [told.purged, next.purged].contains(&there.purged),
+        "{context}: {:?}",
+        there.purged
+    );
     for (index, entry) in &told.entries {
         match there.entries.get(index) {
-            Some(found) => assert!(found == entry || next.entries.get(index) == Some(found), "{context}"),
-            None => assert!(!next.entries.contains_key(index), "{context}: entry {index} is lost"),
+            Some(found) => assert!(
+                found == entry || next.entries.get(index) == Some(found),
+                "{context}"
+            ),
+            None => assert!(
+                !next.entries.contains_key(index),
+                "{context}: entry {index} is lost"
+            ),
         }
     }
     let known = |(index, entry): (&u64, &Entry)| {
         told.entries.get(index) == Some(entry) || next.entries.get(index) == Some(entry)
     };
-    assert!(there.entries.iter().all(known), "{context}: {:?}", there.entries.keys());
+    assert!(
+        there.entries.iter().all(known),
+        "{context}: {:?}",
+        there.entries.keys()
+    );
     let indices: Vec<u64> = there.entries.keys().copied().collect();
-    assert!(indices.windows(2).all(|w| w[0] + 1 == w[1]), "{context}: a hole in {indices:?}");
+    assert!(
+        indices.windows(2).all(|w| w[0] + 1 == w[1]),
+        "{context}: a hole in {indices:?}"
+    );
 }
 
 /// Runs votes, appends, truncations and segment-retiring purges with a power cut at each disk operation in
@@ -261,8 +318,15 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
 async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
     let whole = SimDisk::new();
     let (told, _) = history(&whole).await;
-    assert_eq!((told.entries.len(), told.vote), (6, Some(Vote::new(7, 2))), "the history ends");
-    assert!(open_simulated(&whole).unwrap().journal.segments()[0] > 0, "segments are retired");
+    assert_eq!(
+        (told.entries.len(), told.vote),
+        (6, Some(Vote::new(7, 2))),
+        "the history ends"
+    );
+    assert!(
+        open_simulated(&whole).unwrap().journal.segments()[0] > 0,
+        "segments are retired"
+    );
     for at in 1..=whole.operations() + 2 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
@@ -274,7 +338,11 @@ async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
             let there = found(&mut log).await;
             check(&told, &next, &there, &context);
             drop(log);
-            assert_eq!(found(&mut open_simulated(&after).unwrap()).await, there, "{context}: idempotent");
+            assert_eq!(
+                found(&mut open_simulated(&after).unwrap()).await,
+                there,
+                "{context}: idempotent"
+            );
         }
     }
 }
@@ -306,15 +374,25 @@ async fn a_leader_that_restarts_does_not_lead() {
     let folder = tempfile::tempdir().unwrap();
     let open = |id| LogStore::open(folder.path(), [1; 16], id, "test").unwrap();
     open(1).save_vote(&Vote::new_committed(5, 1)).await.unwrap();
-    assert_eq!(open(1).read_vote().await.unwrap(), Some(Vote::new(5, 1)), "its own leadership has ended");
-    assert_eq!(open(2).read_vote().await.unwrap(), Some(Vote::new_committed(5, 1)), "another's has not");
+    assert_eq!(
+        open(1).read_vote().await.unwrap(),
+        Some(Vote::new(5, 1)),
+        "its own leadership has ended"
+    );
+    assert_eq!(
+        open(2).read_vote().await.unwrap(),
+        Some(Vote::new_committed(5, 1)),
+        "another's has not"
+    );
 }
 
 #[tokio::test]
 async fn a_log_takes_no_entry_over_a_gap() {
     let folder = tempfile::tempdir().unwrap();
     let (_published, seen) = watch::channel(Some(0));
-    let mut log = LogStore::open(folder.path(), [1; 16], 1, "test").unwrap().purge_behind(seen);
+    let mut log = LogStore::open(folder.path(), [1; 16], 1, "test")
+        .unwrap()
+        .purge_behind(seen);
     append(&mut log, (5..=6).map(|i| entry(1, i, 10)).collect()).await;
     use openraft::storage::RaftLogStorageExt;
     for at in [4, 6, 8] {
@@ -322,7 +400,10 @@ async fn a_log_takes_no_entry_over_a_gap() {
         assert!(refused.is_err(), "entry {at} behind entry 6");
     }
     append(&mut log, vec![entry(1, 7, 10)]).await;
-    assert_eq!((log.last(), log.try_get_log_entries(..).await.unwrap().len()), (7, 3));
+    assert_eq!(
+        (log.last(), log.try_get_log_entries(..).await.unwrap().len()),
+        (7, 3)
+    );
 }
 
 /// A snapshot that is being received covers the log only once it is durable. A crash before that leaves the
@@ -341,7 +422,11 @@ async fn a_log_is_purged_behind_a_snapshot_that_is_durable_and_not_before() {
         tokio::task::yield_now().await;
     }
     assert!(!purge.is_finished() && log.purged().is_none());
-    assert_eq!(open_copy(folder.path()).purged(), None, "a kill here leaves all of the log");
+    assert_eq!(
+        open_copy(folder.path()).purged(),
+        None,
+        "a kill here leaves all of the log"
+    );
     published.send_replace(Some(8));
     assert!(purge.await.unwrap());
     assert_eq!(log.purged(), Some(entry(1, 8, 0).log_id));

@@ -48,7 +48,9 @@ impl Write for Syncing {
         if self.unsynced >= SYNC_BYTES {
             self.flush()?;
         }
-        self.file.write(bytes).inspect(|written| self.unsynced += written)
+        self.file
+            .write(bytes)
+            .inspect(|written| self.unsynced += written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -20,10 +20,20 @@ const USERS: u64 = 64;
 fn apply(state: &State, index: u64) {
     let item = |n: u64| {
         let name = NodeName::new(format!("user-{}", index * USERS + n)).unwrap();
-        let command = Command::SetScopes(User { name, scopes: vec!["b:read".parse().unwrap()] });
-        Envelope { request: None, by: None, command }
+        let command = Command::SetScopes(User {
+            name,
+            scopes: vec!["b:read".parse().unwrap()],
+        });
+        Envelope {
+            request: None,
+            by: None,
+            command,
+        }
     };
-    let batch = Batch { now_ms: index, items: (0..USERS).map(item).collect() };
+    let batch = Batch {
+        now_ms: index,
+        items: (0..USERS).map(item).collect(),
+    };
     let entry = Entry::Commands(codec::encode(&batch).into());
     state.apply(vec![(LogId::new(1, 1, index), entry)]).unwrap();
 }
@@ -40,7 +50,10 @@ fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
 
 /// Returns a directory with two snapshots, the state as of the second, and the metadata of both.
 fn two_snapshots() -> (tempfile::TempDir, State, Meta, Meta) {
-    let (folder, state) = (tempfile::tempdir().unwrap(), State::open(Box::<MemoryStore>::default()).unwrap());
+    let (folder, state) = (
+        tempfile::tempdir().unwrap(),
+        State::open(Box::<MemoryStore>::default()).unwrap(),
+    );
     let snapshots = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
     (1..=4).for_each(|index| apply(&state, index));
     let (first, _) = snapshots.save(&state).unwrap();
@@ -62,7 +75,10 @@ fn truncated_snapshot_is_skipped() {
         fs::write(folder.path().join("building.new"), &whole[..cut]).unwrap();
         let again = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
         let (meta, _) = again.newest().unwrap().unwrap();
-        assert_eq!(meta.last_log_id, first.last_log_id, "cut at {cut}: the one before counts");
+        assert_eq!(
+            meta.last_log_id, first.last_log_id,
+            "cut at {cut}: the one before counts"
+        );
         assert!(!folder.path().join("building.new").exists());
     }
     fs::write(&path, &whole).unwrap();
@@ -132,7 +148,11 @@ fn applying_beside_a_dump_of_many_users() {
         format!("p50 {p50:?}, p99 {p99:?}, longest {:?}", of[of.len() - 1])
     };
     println!("an entry of {USERS} users alone: {}", told(&mut alone));
-    println!("{} entries beside a dump of {took:?}: {}", beside.len(), told(&mut beside));
+    println!(
+        "{} entries beside a dump of {took:?}: {}",
+        beside.len(),
+        told(&mut beside)
+    );
     let copy = State::open(store("copy")).unwrap();
     let begun = Instant::now();
     snapshots.restore(&path, &copy).unwrap();

@@ -22,18 +22,37 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         let has_scopes = self.txn.get::<User>(&keys::user(&key.user))?.is_some();
-        if !has_scopes && self.txn.first_under(&keys::rights_of(&key.user), 1)?.is_empty() {
-            let hint = format!("give the user scopes first: `wmall user set {} BUCKET:write`", key.user);
-            return Err(RpcError::not_found(format!("user named {}", key.user)).hint(hint).into());
+        if !has_scopes
+            && self
+                .txn
+                .first_under(&keys::rights_of(&key.user), 1)?
+                .is_empty()
+        {
+            let hint = format!(
+                "give the user scopes first: `wmall user set {} BUCKET:write`",
+                key.user
+            );
+            return Err(RpcError::not_found(format!("user named {}", key.user))
+                .hint(hint)
+                .into());
         }
-        if self.txn.get::<StoredKey>(&keys::access_key(&key.id))?.is_some() {
+        if self
+            .txn
+            .get::<StoredKey>(&keys::access_key(&key.id))?
+            .is_some()
+        {
             return Err(exists(format!("access key {}", key.id)).into());
         }
-        if self.txn.first_under(&keys::access_keys_of(&key.user), MAX_KEYS_PER_USER)?.len()
+        if self
+            .txn
+            .first_under(&keys::access_keys_of(&key.user), MAX_KEYS_PER_USER)?
+            .len()
             == MAX_KEYS_PER_USER
         {
-            let reason =
-                format!("{} already has {MAX_KEYS_PER_USER} access keys, counting expired ones", key.user);
+            let reason = format!(
+                "{} already has {MAX_KEYS_PER_USER} access keys, counting expired ones",
+                key.user
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
                 .hint("remove one with `wmall key rm`")
                 .into());
@@ -42,14 +61,16 @@ impl Context<'_> {
             // The user can then be revoked by name.
             self.record_holder(wmall_proto::Role::Client, &key.user)?;
         }
-        self.txn.put(keys::access_key_of(&key.user, &key.id), &key.id);
+        self.txn
+            .put(keys::access_key_of(&key.user, &key.id), &key.id);
         self.txn.put(keys::access_key(&key.id), &(key, secret));
         Ok(Response::Done)
     }
 
     pub(crate) fn remove_key(&mut self, id: &KeyId) -> Outcome {
-        let missing =
-            || RpcError::not_found(format!("access key {id}")).hint("`wmall key ls` lists the keys");
+        let missing = || {
+            RpcError::not_found(format!("access key {id}")).hint("`wmall key ls` lists the keys")
+        };
         let (key, _): StoredKey = self.txn.get(&keys::access_key(id))?.ok_or_else(missing)?;
         self.txn.remove(keys::access_key_of(&key.user, id));
         self.txn.remove(keys::access_key(id));
@@ -59,7 +80,10 @@ impl Context<'_> {
 
     /// Removes a user's keys, and the rights that they had.
     pub(crate) fn remove_keys_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
-        for entry in self.txn.first_under(&keys::access_keys_of(user), MAX_KEYS_PER_USER)? {
+        for entry in self
+            .txn
+            .first_under(&keys::access_keys_of(user), MAX_KEYS_PER_USER)?
+        {
             if let Some(id) = self.txn.get(&entry)? {
                 self.remove_key(&id)?;
             }
@@ -71,23 +95,37 @@ impl Context<'_> {
 impl State {
     /// Returns what a key grants at `now_ms`, or `None` if it is unknown, expired or on hold.
     pub fn key_grant(&self, id: &KeyId, now_ms: u64) -> Result<Option<KeyGrant>, StoreError> {
-        let Some(stored) = self.store.get(&keys::access_key(id))? else { return Ok(None) };
+        let Some(stored) = self.store.get(&keys::access_key(id))? else {
+            return Ok(None);
+        };
         let (key, secret): StoredKey = decode(&stored)?;
         if key.expires_ms.is_some_and(|at| at <= now_ms) || self.is_access_held()? {
             return Ok(None);
         }
-        Ok(Some(KeyGrant { scopes: key.effective_scopes(&self.scopes(&key.user)?), user: key.user, secret }))
+        Ok(Some(KeyGrant {
+            scopes: key.effective_scopes(&self.scopes(&key.user)?),
+            user: key.user,
+            secret,
+        }))
     }
 
     /// Returns the scopes that a key is limited to. An empty list is no limit.
     pub fn key_limits(&self, id: &KeyId) -> Result<Vec<Scope>, StoreError> {
-        let stored =
-            self.store.get(&keys::access_key(id))?.as_deref().map(decode::<StoredKey>).transpose()?;
+        let stored = self
+            .store
+            .get(&keys::access_key(id))?
+            .as_deref()
+            .map(decode::<StoredKey>)
+            .transpose()?;
         Ok(stored.map(|(key, _)| key.scopes).unwrap_or_default())
     }
 
     /// Returns the id and the secret of a key, if it was imported.
     pub fn imported_key(&self, id: &KeyId) -> Result<Option<ImportedKey>, StoreError> {
-        self.store.get(&keys::imported_key(id))?.as_deref().map(decode).transpose()
+        self.store
+            .get(&keys::imported_key(id))?
+            .as_deref()
+            .map(decode)
+            .transpose()
     }
 }

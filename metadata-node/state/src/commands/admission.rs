@@ -37,12 +37,23 @@ impl TypicalWeights {
     /// Computes the typical weights from the disks with non-zero weight on all nodes except `node`.
     pub(crate) fn beside(node: &NodeName, topology: &Topology) -> Self {
         let mut others: BTreeMap<&NodeName, (u64, u64)> = BTreeMap::new();
-        for disk in topology.disks.values().filter(|d| d.node != *node && d.weight > 0) {
+        for disk in topology
+            .disks
+            .values()
+            .filter(|d| d.node != *node && d.weight > 0)
+        {
             let (largest, sum) = others.entry(&disk.node).or_default();
-            (*largest, *sum) = ((*largest).max(u64::from(disk.weight)), *sum + u64::from(disk.weight));
+            (*largest, *sum) = (
+                (*largest).max(u64::from(disk.weight)),
+                *sum + u64::from(disk.weight),
+            );
         }
-        let disk = usual(others.values().map(|(largest, _)| *largest)).unwrap_or(DEFAULT_DISK_WEIGHT);
-        Self { disk, node: usual(others.values().map(|(_, sum)| *sum)) }
+        let disk =
+            usual(others.values().map(|(largest, _)| *largest)).unwrap_or(DEFAULT_DISK_WEIGHT);
+        Self {
+            disk,
+            node: usual(others.values().map(|(_, sum)| *sum)),
+        }
     }
 
     /// Returns the weight granted to a disk that requests `asked`, and whether the request stays pending.
@@ -50,14 +61,19 @@ impl TypicalWeights {
     /// `of_others` is the total weight of the node's other disks. `present` is the disk's current weight, if
     /// it is already registered.
     pub(crate) fn admit(&self, asked: u32, of_others: u64, present: Option<u32>) -> (u32, bool) {
-        let most = self.node.map_or(u64::MAX, |node| (node * NODE_FACTOR).saturating_sub(of_others));
+        let most = self.node.map_or(u64::MAX, |node| {
+            (node * NODE_FACTOR).saturating_sub(of_others)
+        });
         let within = u64::from(asked) <= (self.disk * DISK_FACTOR).min(most);
         match present {
             // Lowering the weight attracts no data.
             Some(present) if asked <= present => (asked, false),
             _ if within => (asked, false),
             Some(present) => (present, true),
-            None => (u32::try_from(self.disk.min(most).min(u64::from(asked))).unwrap_or(asked), true),
+            None => (
+                u32::try_from(self.disk.min(most).min(u64::from(asked))).unwrap_or(asked),
+                true,
+            ),
         }
     }
 }
@@ -73,24 +89,39 @@ fn usual(values: impl Iterator<Item = u64>) -> Option<u64> {
 /// Returns whether adding `zone` for this node would change how many slots of a replica set each zone may
 /// hold. The one node would then receive a slot of every placement group.
 pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Topology) -> bool {
-    let of_others = topology.disks.values().filter(|d| d.node != *node && d.weight > 0);
-    let zones: BTreeSet<&ZoneName> =
-        of_others.filter_map(|d| Some(&topology.nodes.get(&d.node)?.zone)).collect();
+    let of_others = topology
+        .disks
+        .values()
+        .filter(|d| d.node != *node && d.weight > 0);
+    let zones: BTreeSet<&ZoneName> = of_others
+        .filter_map(|d| Some(&topology.nodes.get(&d.node)?.zone))
+        .collect();
     let before = zones.len();
     let per_zone = |width, zones| ZoneRule::new(width, zones).per_zone;
-    let widths = topology.pools.values().map(|table| table.pool.scheme.width());
-    let mut changed = widths.filter(|&width| per_zone(width, before + 1) != per_zone(width, before));
+    let widths = topology
+        .pools
+        .values()
+        .map(|table| table.pool.scheme.width());
+    let mut changed =
+        widths.filter(|&width| per_zone(width, before + 1) != per_zone(width, before));
     before > 0 && !zones.contains(zone) && changed.next().is_some()
 }
 
 /// Rejects a registration with no disks, duplicate disk names, or more disks than a node or the cluster may
 /// have. Call it before registering any of the disks.
-pub(crate) fn check_disks(registration: &Registration, topology: &Topology) -> Result<(), RpcError> {
+pub(crate) fn check_disks(
+    registration: &Registration,
+    topology: &Topology,
+) -> Result<(), RpcError> {
     let refused = |reason: String| Err(RpcError::new(ErrorCode::OutOfBounds, reason));
     if registration.disks.is_empty() {
-        return refused(format!("a node must register 1 to {MAX_DISKS_PER_NODE} disks"));
+        return refused(format!(
+            "a node must register 1 to {MAX_DISKS_PER_NODE} disks"
+        ));
     }
-    let known: BTreeSet<&str> = of_node(topology, &registration.node).map(|d| d.name.as_str()).collect();
+    let known: BTreeSet<&str> = of_node(topology, &registration.node)
+        .map(|d| d.name.as_str())
+        .collect();
     let named: BTreeSet<&str> = registration.disks.iter().map(|d| d.name.as_str()).collect();
     if named.len() < registration.disks.len() {
         return refused("two of the node's disks have the same name".into());
@@ -102,17 +133,25 @@ pub(crate) fn check_disks(registration: &Registration, topology: &Topology) -> R
             "node {} would have {of_node} disks; the limit is {MAX_DISKS_PER_NODE}",
             registration.node
         ))
-        .map_err(|e: RpcError| e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`"));
+        .map_err(|e: RpcError| {
+            e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`")
+        });
     }
     if new > 0 && all > MAX_DISKS {
-        return refused(format!("the cluster would have {all} disks; the limit is {MAX_DISKS}")).map_err(
-            |e: RpcError| e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`"),
-        );
+        return refused(format!(
+            "the cluster would have {all} disks; the limit is {MAX_DISKS}"
+        ))
+        .map_err(|e: RpcError| {
+            e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`")
+        });
     }
     Ok(())
 }
 
-pub(crate) fn of_node<'a>(topology: &'a Topology, node: &'a NodeName) -> impl Iterator<Item = &'a DiskInfo> {
+pub(crate) fn of_node<'a>(
+    topology: &'a Topology,
+    node: &'a NodeName,
+) -> impl Iterator<Item = &'a DiskInfo> {
     topology.disks.values().filter(move |d| d.node == *node)
 }
 
@@ -136,23 +175,56 @@ mod tests {
     fn typical_weight_ignores_the_largest_quarter() {
         assert_eq!(usual([].into_iter()), None);
         assert_eq!(usual([7].into_iter()), Some(7));
-        assert_eq!(usual([100, 900, 100].into_iter()), Some(900), "one of three is no exception");
+        assert_eq!(
+            usual([100, 900, 100].into_iter()),
+            Some(900),
+            "one of three is no exception"
+        );
         assert_eq!(usual([100, 900, 100, 100].into_iter()), Some(100));
         // Two outliers cannot raise the limit for each other.
-        assert_eq!(usual([100, 100, 100, 100, 100, 100, 200, 400].into_iter()), Some(100));
+        assert_eq!(
+            usual([100, 100, 100, 100, 100, 100, 200, 400].into_iter()),
+            Some(100)
+        );
     }
 
     #[test]
     fn weight_above_twice_the_typical_stays_pending() {
-        let usual = TypicalWeights { disk: 100, node: Some(200) };
+        let usual = TypicalWeights {
+            disk: 100,
+            node: Some(200),
+        };
         assert_eq!(usual.admit(200, 0, None), (200, false));
-        assert_eq!(usual.admit(201, 0, None), (100, true), "it begins with the usual");
-        assert_eq!(usual.admit(1_000_000, 550, None), (50, true), "as far as the node's share goes");
-        assert_eq!(usual.admit(100, 600, None), (0, true), "and that is used up");
-        assert_eq!(usual.admit(1_000_000, 0, Some(100)), (100, true), "a known one keeps what it has");
+        assert_eq!(
+            usual.admit(201, 0, None),
+            (100, true),
+            "it begins with the usual"
+        );
+        assert_eq!(
+            usual.admit(1_000_000, 550, None),
+            (50, true),
+            "as far as the node's share goes"
+        );
+        assert_eq!(
+            usual.admit(100, 600, None),
+            (0, true),
+            "and that is used up"
+        );
+        assert_eq!(
+            usual.admit(1_000_000, 0, Some(100)),
+            (100, true),
+            "a known one keeps what it has"
+        );
         assert_eq!(usual.admit(150, 0, Some(100)), (150, false));
-        assert_eq!(usual.admit(500, 9000, Some(900)), (500, false), "an operator gave it more");
-        let first = TypicalWeights { disk: DEFAULT_DISK_WEIGHT, node: None };
+        assert_eq!(
+            usual.admit(500, 9000, Some(900)),
+            (500, false),
+            "an operator gave it more"
+        );
+        let first = TypicalWeights {
+            disk: DEFAULT_DISK_WEIGHT,
+            node: None,
+        };
         assert_eq!(first.admit(100, 6300, None), (100, false));
         assert_eq!(first.admit(1_000_000, 0, None), (100, true));
     }

@@ -15,9 +15,15 @@ const VERSIONS_PER_STEP: usize = 256;
 const CACHED_MS: u64 = 60_000;
 
 impl Context<'_> {
-    pub(crate) fn create_bucket(&mut self, name: BucketName, pool: &PoolName, rules: BucketRules) -> Outcome {
+    pub(crate) fn create_bucket(
+        &mut self,
+        name: BucketName,
+        pool: &PoolName,
+        rules: BucketRules,
+    ) -> Outcome {
         let pool = self.derived.topology.pool_named(pool).ok_or_else(|| {
-            RpcError::not_found(format!("pool named {pool}")).hint("`wmall pool ls` lists the pools")
+            RpcError::not_found(format!("pool named {pool}"))
+                .hint("`wmall pool ls` lists the pools")
         })?;
         let created_ms = self.now_ms;
         let bucket = Bucket {
@@ -40,7 +46,9 @@ impl Context<'_> {
                 let reason = format!(
                     "bucket {name} is still being removed: {left} removed objects remain to be purged"
                 );
-                return Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into());
+                return Err(RpcError::new(ErrorCode::Busy, reason)
+                    .hint("try again")
+                    .into());
             }
             Some(_) => return Err(exists(format!("a bucket named {}", bucket.name)).into()),
             None => {}
@@ -51,8 +59,11 @@ impl Context<'_> {
 
     pub(crate) fn bucket(&self, name: &BucketName) -> Result<Bucket, Refusal> {
         let missing = || {
-            RpcError::new(ErrorCode::NotFound, format!("{} named {name}", Mark::NO_BUCKET))
-                .hint(format!("create it with `wmall bucket create {name}`"))
+            RpcError::new(
+                ErrorCode::NotFound,
+                format!("{} named {name}", Mark::NO_BUCKET),
+            )
+            .hint(format!("create it with `wmall bucket create {name}`"))
         };
         let bucket: Option<Bucket> = self.txn.get(&keys::bucket(name))?;
         Ok(bucket.filter(|b| !b.removing).ok_or_else(missing)?)
@@ -65,7 +76,12 @@ impl Context<'_> {
         let is_previous = |(previous, left_ms): (PoolId, u64)| {
             previous == pool && left_ms + CACHED_MS >= self.derived.counters.fenced_before_ms
         };
-        if bucket.pool == pool || self.txn.get(&keys::previous_pool(name))?.is_some_and(is_previous) {
+        if bucket.pool == pool
+            || self
+                .txn
+                .get(&keys::previous_pool(name))?
+                .is_some_and(is_previous)
+        {
             return Ok(bucket);
         }
         let reason = format!("bucket {name} belongs to another pool");
@@ -76,8 +92,12 @@ impl Context<'_> {
     pub(crate) fn change_bucket(&mut self, name: &BucketName, change: &BucketChange) -> Outcome {
         let mut bucket = self.bucket(name)?;
         let rules = &mut bucket.rules;
-        if change.retention_ms.is_some_and(|ms| ms < rules.retention_ms) {
-            let reason = format!("the retention period of bucket {name} can be extended but not shortened");
+        if change
+            .retention_ms
+            .is_some_and(|ms| ms < rules.retention_ms)
+        {
+            let reason =
+                format!("the retention period of bucket {name} can be extended but not shortened");
             return Err(RpcError::new(ErrorCode::Locked, reason).into());
         }
         rules.retention_ms = change.retention_ms.unwrap_or(rules.retention_ms);
@@ -90,7 +110,12 @@ impl Context<'_> {
 
     pub(crate) fn set_public(&mut self, name: &BucketName, public: bool) -> Outcome {
         self.bucket(name)?;
-        if public && self.sharing(name)?.block.is_some_and(|block| block.rejects_public) {
+        if public
+            && self
+                .sharing(name)?
+                .block
+                .is_some_and(|block| block.rejects_public)
+        {
             return Err(super::settings::blocked(name));
         }
         if public {
@@ -108,10 +133,15 @@ impl Context<'_> {
         replaces: Option<[u8; 32]>,
         keyring: &[u8],
     ) -> Outcome {
-        let (bucket, current) = (self.bucket(name)?, self.txn.get::<Vec<u8>>(&keys::keyring(name))?);
+        let (bucket, current) = (
+            self.bucket(name)?,
+            self.txn.get::<Vec<u8>>(&keys::keyring(name))?,
+        );
         if current.map(|bytes| blake3::hash(&bytes).into()) != replaces {
             let reason = format!("the keyring of bucket {name} has changed meanwhile");
-            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint("try again").into());
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
+                .hint("try again")
+                .into());
         }
         if replaces.is_none() && (bucket.objects > 0 || bucket.trash > 0) {
             let reason = format!("bucket {name} contains objects that are not encrypted");
@@ -137,22 +167,35 @@ impl Context<'_> {
         if versions > 0 {
             let reason = format!("bucket {name} still contains {versions} noncurrent versions");
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
-                .hint(format!("delete them permanently with `wmall rm -r --removed {name}`"))
+                .hint(format!(
+                    "delete them permanently with `wmall rm -r --removed {name}`"
+                ))
                 .into());
         }
         if bucket.trash > 0 && !purge {
-            let reason =
-                format!("bucket {name} still contains {} removed objects that can be restored", bucket.trash);
+            let reason = format!(
+                "bucket {name} still contains {} removed objects that can be restored",
+                bucket.trash
+            );
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
-                .hint(format!("delete them permanently with `wmall bucket rm {name} --purge`"))
+                .hint(format!(
+                    "delete them permanently with `wmall bucket rm {name} --purge`"
+                ))
                 .into());
         }
         self.txn.remove(keys::public(name));
         self.remove_settings(name)?;
         self.end_upkeep(name)?;
         self.txn.remove(keys::keyring(name));
-        self.txn.put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
-        self.txn.put(keys::bucket(name), &Bucket { removing: true, ..bucket });
+        self.txn
+            .put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
+        self.txn.put(
+            keys::bucket(name),
+            &Bucket {
+                removing: true,
+                ..bucket
+            },
+        );
         self.drop_bucket(self.now_ms, name)?;
         Ok(Response::Done)
     }
@@ -160,11 +203,15 @@ impl Context<'_> {
     /// Runs one step of a bucket removal: deletes a batch of noncurrent versions, and the bucket once none
     /// are left.
     pub(crate) fn drop_bucket(&mut self, at_ms: u64, name: &BucketName) -> Result<(), Refusal> {
-        let versions = self.txn.first_under(&keys::trash_of(name), VERSIONS_PER_STEP)?;
+        let versions = self
+            .txn
+            .first_under(&keys::trash_of(name), VERSIONS_PER_STEP)?;
         for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
             self.drop_version(&bucket, &name, version)?;
         }
-        let markers = self.txn.first_under(&keys::histories(name), VERSIONS_PER_STEP)?;
+        let markers = self
+            .txn
+            .first_under(&keys::histories(name), VERSIONS_PER_STEP)?;
         for key in &markers {
             if let Some(((_, object, _), entry)) = keys::parse_trash(key).zip(self.txn.get(key)?) {
                 self.list_entry(name, &object, entry, false)?;
@@ -174,7 +221,8 @@ impl Context<'_> {
         if versions.len().max(markers.len()) < VERSIONS_PER_STEP {
             self.txn.remove(keys::versioning(name));
             self.txn.remove(keys::bucket(name));
-            self.txn.remove(keys::due(at_ms, &Due::Bucket(name.clone())));
+            self.txn
+                .remove(keys::due(at_ms, &Due::Bucket(name.clone())));
         }
         Ok(())
     }

@@ -70,7 +70,11 @@ impl Context<'_> {
         self.check_fence(&file.upload)?;
         // A move must not bring back a file that was deleted meanwhile.
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
-        let pools_before = if is_move { self.file(&file.id)?.0.record.pools } else { Vec::new() };
+        let pools_before = if is_move {
+            self.file(&file.id)?.0.record.pools
+        } else {
+            Vec::new()
+        };
         let parts = self.staged_parts(&file)?;
         let root = check_manifest(&file, &parts, &chunks)?;
         // The pieces of a part committed in an earlier metadata incarnation may have been deleted since.
@@ -90,17 +94,24 @@ impl Context<'_> {
         };
         if let Some(place) = &file.object {
             let bucket = self.bucket_in(&place.0, file.pool)?;
-            let counts = |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
+            let counts =
+                |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
             let staged: u64 = parts.iter().filter(counts).map(StagedPart::bytes).sum();
             self.check_naming(place, &file, annotation.as_ref(), staged + shared)?;
         }
         for (number, part) in parts.iter().enumerate() {
-            self.txn.remove(keys::upload_part(&file.upload, file.pool, number as u32));
+            self.txn
+                .remove(keys::upload_part(&file.upload, file.pool, number as u32));
             self.forget_part(&file.upload, file.pool, number as u32)?;
             self.unstage(part)?;
         }
-        let (new_file, tickets) =
-            self.write_file(&file, root, (lists, rest), judged, file.object.is_none() && !is_move)?;
+        let (new_file, tickets) = self.write_file(
+            &file,
+            root,
+            (lists, rest),
+            judged,
+            file.object.is_none() && !is_move,
+        )?;
         if let Some((Purpose::Move { bucket, job }, _)) = annotation {
             self.complete_move(&file.id, &pools_before, file.pool, bucket, job)?;
         } else if let Some(place) = &file.object {
@@ -109,7 +120,11 @@ impl Context<'_> {
             }
             self.apply_naming(place, &file, annotation, shared)?;
         }
-        Ok(Response::Committed(CommitOutcome { index: self.index, new_file, tickets }))
+        Ok(Response::Committed(CommitOutcome {
+            index: self.index,
+            new_file,
+            tickets,
+        }))
     }
 
     /// Commits an object with its properties.
@@ -123,15 +138,20 @@ impl Context<'_> {
         let (Some((bucket, name)), Purpose::Object | Purpose::Completion(_)) =
             (file.object.clone(), annotation.0)
         else {
-            return Err(RpcError::new(ErrorCode::BadRequest, "only an object can have tags or a lock").into());
+            return Err(RpcError::new(
+                ErrorCode::BadRequest,
+                "only an object can have tags or a lock",
+            )
+            .into());
         };
         if properties.lock != ObjectLock::default() {
             self.check_lockable(&bucket, properties.lock.retention)?;
         }
         Ok(match self.commit_file(file, chunks, Some(annotation))? {
-            Response::Committed(commit) => {
-                Response::Version(Some(commit), self.set_properties(&bucket, &name, properties)?)
-            }
+            Response::Committed(commit) => Response::Version(
+                Some(commit),
+                self.set_properties(&bucket, &name, properties)?,
+            ),
             other => other,
         })
     }
@@ -152,7 +172,9 @@ impl Context<'_> {
             Some((Purpose::Object | Purpose::Move { .. }, _)) | None => {}
         }
         self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
-        annotation.map_or(Ok(()), |(_, attributes)| self.check_attributes(place, attributes))
+        annotation.map_or(Ok(()), |(_, attributes)| {
+            self.check_attributes(place, attributes)
+        })
     }
 
     fn apply_naming(
@@ -166,9 +188,18 @@ impl Context<'_> {
             return self.add_part(place, (&id, number), file, attributes);
         }
         self.point(place, file.id, file.size, shared)?;
-        let Some((purpose, attributes)) = annotation else { return Ok(()) };
-        self.txn.put(keys::attributes(&keys::object(&place.0, &place.1)), &attributes);
-        if let Purpose::Completion(id) = purpose { self.end_multipart(&id) } else { Ok(()) }
+        let Some((purpose, attributes)) = annotation else {
+            return Ok(());
+        };
+        self.txn.put(
+            keys::attributes(&keys::object(&place.0, &place.1)),
+            &attributes,
+        );
+        if let Purpose::Completion(id) = purpose {
+            self.end_multipart(&id)
+        } else {
+            Ok(())
+        }
     }
 
     /// Rejects an upload that started before the upload fence: its receipts are invalid and its pieces may be
@@ -176,14 +207,19 @@ impl Context<'_> {
     pub(crate) fn check_fence(&self, upload: &UploadId) -> Result<(), Refusal> {
         if self.derived.counters.feed_epoch == NO_EPOCH {
             let reason = "the metadata nodes are still recovering from a restore";
-            return Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into());
+            return Err(RpcError::new(ErrorCode::Busy, reason)
+                .hint("try again")
+                .into());
         }
         if upload.started_ms() >= self.derived.counters.fenced_before_ms {
             return Ok(());
         }
-        let reason =
-            format!("upload {upload} started too long ago to commit; its data may have been deleted");
-        Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again").into())
+        let reason = format!(
+            "upload {upload} started too long ago to commit; its data may have been deleted"
+        );
+        Err(RpcError::new(ErrorCode::UploadFenced, reason)
+            .hint("upload the file again")
+            .into())
     }
 
     /// Validates each distinct chunk of a commit once, however often it occurs.
@@ -210,7 +246,11 @@ impl Context<'_> {
                 None => {}
             }
         }
-        Ok(if need.is_empty() { CommitCheck::Good(judged) } else { CommitCheck::Need(need) })
+        Ok(if need.is_empty() {
+            CommitCheck::Good(judged)
+        } else {
+            CommitCheck::Need(need)
+        })
     }
 
     /// Validates a claim that a chunk is already committed. Returns `None` unless the chunk exists, is not
@@ -222,9 +262,11 @@ impl Context<'_> {
     ) -> Result<Option<CheckedChunk>, Refusal> {
         let record: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
         let topology = &self.derived.topology;
-        let (Some(record), Some((group, row)), Some(table)) =
-            (record, topology.row_of(pool, &chunk.id), topology.pools.get(&pool))
-        else {
+        let (Some(record), Some((group, row)), Some(table)) = (
+            record,
+            topology.row_of(pool, &chunk.id),
+            topology.pools.get(&pool),
+        ) else {
             return Ok(None);
         };
         if record.condemned.is_some() || record.length != chunk.length {
@@ -233,7 +275,9 @@ impl Context<'_> {
         let mut counted = Vec::with_capacity(row.slots.len());
         for slot in 0..row.slots.len() {
             // Until a move completes, its source counts for the chunks committed before the move started.
-            let source = row.vouching_source(slot).filter(|s| record.committed_at <= s.since);
+            let source = row
+                .vouching_source(slot)
+                .filter(|s| record.committed_at <= s.since);
             let disk = match (row.dirty_at[slot], source) {
                 (None, _) => row.slots[slot],
                 (Some(_), Some(source)) => source.disk,
@@ -245,8 +289,20 @@ impl Context<'_> {
         let readable = counted.len() >= table.pool.scheme.needed();
         let (missing, held) = (Vec::new(), Vec::new());
         let (digests, former) = (Vec::new(), Vec::new());
-        let PromisedChunk { id: chunk, length, .. } = *chunk;
-        let known = CheckedChunk { group, chunk, length, digests, missing, held, former, counted, places: 1 };
+        let PromisedChunk {
+            id: chunk, length, ..
+        } = *chunk;
+        let known = CheckedChunk {
+            group,
+            chunk,
+            length,
+            digests,
+            missing,
+            held,
+            former,
+            counted,
+            places: 1,
+        };
         Ok(readable.then_some(known))
     }
 
@@ -271,37 +327,62 @@ impl Context<'_> {
                 p.slot == slot
                     && p.disk == disk
                     && topology.trusts(disk)
-                    && topology.disks.get(&disk).is_some_and(|d| d.incarnation == p.incarnation)
+                    && topology
+                        .disks
+                        .get(&disk)
+                        .is_some_and(|d| d.incarnation == p.incarnation)
             })
         };
         let stands = |slot: u8| promised(slot, row.slots[usize::from(slot)]);
-        let (held, missing): (Vec<u8>, Vec<u8>) = (0..row.slots.len() as u8).partition(|&slot| stands(slot));
+        let (held, missing): (Vec<u8>, Vec<u8>) =
+            (0..row.slots.len() as u8).partition(|&slot| stands(slot));
         self.check_digests((pool, table.pool.scheme), &chunk.id, &chunk.digests, &held)?;
         // An upload that started before a move has a receipt from the source. The source keeps its pieces
         // until the slot's new disk has them.
         let by_source = |slot: &u8| {
-            row.sources[usize::from(*slot)].iter().map(|s| s.disk).find(|disk| promised(*slot, *disk))
+            row.sources[usize::from(*slot)]
+                .iter()
+                .map(|s| s.disk)
+                .find(|disk| promised(*slot, *disk))
         };
         let counted = held.iter().map(|slot| row.slots[usize::from(*slot)]);
-        let mut counted: Vec<DiskId> = counted.chain(missing.iter().filter_map(by_source)).collect();
+        let mut counted: Vec<DiskId> = counted
+            .chain(missing.iter().filter_map(by_source))
+            .collect();
         // If the move has completed, the receipt is from a disk that has left the replica set. That disk
         // still keeps the piece for this upload, and is made a source again so that the piece can be found.
         let mut former = Vec::new();
         for &slot in missing.iter().filter(|slot| by_source(slot).is_none()) {
-            let others =
-                counted.iter().chain(&row.slots).filter(|d| row.slots.get(usize::from(slot)) != Some(d));
-            let nodes: BTreeSet<_> = others.filter_map(|d| topology.disks.get(d)).map(|d| &d.node).collect();
-            let fits = |disk: DiskId| topology.disks.get(&disk).is_some_and(|d| !nodes.contains(&d.node));
-            let had =
-                chunk.promises.iter().find(|p| p.slot == slot && promised(slot, p.disk) && fits(p.disk));
+            let others = counted
+                .iter()
+                .chain(&row.slots)
+                .filter(|d| row.slots.get(usize::from(slot)) != Some(d));
+            let nodes: BTreeSet<_> = others
+                .filter_map(|d| topology.disks.get(d))
+                .map(|d| &d.node)
+                .collect();
+            let fits = |disk: DiskId| {
+                topology
+                    .disks
+                    .get(&disk)
+                    .is_some_and(|d| !nodes.contains(&d.node))
+            };
+            let had = chunk
+                .promises
+                .iter()
+                .find(|p| p.slot == slot && promised(slot, p.disk) && fits(p.disk));
             if let Some(had) = had.filter(|_| row.sources[usize::from(slot)].len() < MAX_SOURCES) {
                 counted.push(had.disk);
                 former.push((slot, had.disk));
             }
         }
         let rule = (table.pool.scheme, ack);
-        let Promised { disks_needed, zones, zones_needed, .. } =
-            Promised::count(topology, row, rule, counted.iter().copied());
+        let Promised {
+            disks_needed,
+            zones,
+            zones_needed,
+            ..
+        } = Promised::count(topology, row, rule, counted.iter().copied());
         if counted.len() < disks_needed || zones < zones_needed {
             let reason = format!(
                 "chunk {} has {} of the {disks_needed} receipts required, from {zones} of the \
@@ -323,10 +404,25 @@ impl Context<'_> {
         // the shard reports the digest later.
         let mut digests = chunk.digests.clone();
         for &slot in &missing {
-            digests.get_mut(usize::from(slot)).into_iter().for_each(|d| *d = UNKNOWN_DIGEST);
+            digests
+                .get_mut(usize::from(slot))
+                .into_iter()
+                .for_each(|d| *d = UNKNOWN_DIGEST);
         }
-        let PromisedChunk { id: chunk, length, .. } = *chunk;
-        Ok(CheckedChunk { group, chunk, length, digests, missing, held, former, counted, places: 1 })
+        let PromisedChunk {
+            id: chunk, length, ..
+        } = *chunk;
+        Ok(CheckedChunk {
+            group,
+            chunk,
+            length,
+            digests,
+            missing,
+            held,
+            former,
+            counted,
+            places: 1,
+        })
     }
 
     /// Builds the `CheckedChunk` for a chunk that a metadata rebuild found in `slots`. No receipts are
@@ -340,10 +436,24 @@ impl Context<'_> {
         slots: &[u8],
     ) -> Option<CheckedChunk> {
         let (group, row) = self.derived.topology.row_of(pool, &chunk)?;
-        let (held, missing): (Vec<u8>, _) = (0..row.slots.len() as u8).partition(|slot| slots.contains(slot));
+        let (held, missing): (Vec<u8>, _) =
+            (0..row.slots.len() as u8).partition(|slot| slots.contains(slot));
         let former = Vec::new();
-        let counted = held.iter().map(|slot| row.slots[usize::from(*slot)]).collect();
-        Some(CheckedChunk { group, chunk, length, digests, missing, held, former, counted, places: 1 })
+        let counted = held
+            .iter()
+            .map(|slot| row.slots[usize::from(*slot)])
+            .collect();
+        Some(CheckedChunk {
+            group,
+            chunk,
+            length,
+            digests,
+            missing,
+            held,
+            former,
+            counted,
+            places: 1,
+        })
     }
 
     /// Writes the file record and the chunks that no part contains: the remaining data chunks and the root
@@ -359,7 +469,9 @@ impl Context<'_> {
         let key = keys::file(&file.id);
         let before: Option<StoredFile> = self.txn.get(&key)?;
         let new_file = before.is_none();
-        let new_in_pool = before.as_ref().is_none_or(|b| !b.record.pools.contains(&file.pool));
+        let new_in_pool = before
+            .as_ref()
+            .is_none_or(|b| !b.record.pools.contains(&file.pool));
         let mut tickets = 0;
         for chunk in judged {
             let places = if new_in_pool { chunk.places } else { 0 };
@@ -430,19 +542,29 @@ impl Context<'_> {
             let count = self.derived.groups.entry(judged.group).or_insert(0);
             *count += 1;
             let count = *count;
-            self.txn.put(keys::group_count(judged.group.0, judged.group.1), &count);
+            self.txn
+                .put(keys::group_count(judged.group.0, judged.group.1), &count);
             let counters = self.derived.counters.pools.entry(pool).or_default();
             counters.chunks += 1;
             counters.bytes += u64::from(judged.length);
             if !judged.digests.is_empty() {
-                self.txn.put(keys::digests(pool, &judged.chunk), &judged.digests);
+                self.txn
+                    .put(keys::digests(pool, &judged.chunk), &judged.digests);
             }
             for &(slot, disk) in &judged.former {
                 self.adopt_source(judged.group, slot, disk);
             }
             for &slot in &judged.missing {
-                let ticket = Ticket { slot, since: self.index, reason: TicketReason::MissedWrite };
-                let row = self.derived.topology.row_of(pool, &judged.chunk).map(|(_, row)| row);
+                let ticket = Ticket {
+                    slot,
+                    since: self.index,
+                    reason: TicketReason::MissedWrite,
+                };
+                let row = self
+                    .derived
+                    .topology
+                    .row_of(pool, &judged.chunk)
+                    .map(|(_, row)| row);
                 let disk = row.and_then(|row| row.slots.get(usize::from(slot)).copied());
                 if let Some(disk) = disk {
                     let new = self.open_ticket(judged.group, disk, &judged.chunk, ticket)?;
@@ -454,7 +576,10 @@ impl Context<'_> {
         // which may have been found after the receipt was issued; only the disk can. A new chunk has no
         // tickets to close.
         for &slot in judged.held.iter().filter(|_| stored.is_some()) {
-            let digest = judged.digests.get(usize::from(slot)).unwrap_or(&judged.chunk.0);
+            let digest = judged
+                .digests
+                .get(usize::from(slot))
+                .unwrap_or(&judged.chunk.0);
             if self.learn_digest(pool, &judged.chunk, slot, digest)? {
                 self.close_ticket_of_slot(judged.group, &judged.chunk, slot)?;
             }
@@ -468,8 +593,14 @@ impl Context<'_> {
         self.clear_condemned(pool, &judged.chunk, &mut record);
         record.references = record.references.saturating_add(references);
         self.txn.put(key, &record);
-        let chunk = PoolChunk { pool, chunk: judged.chunk };
-        self.feed.push(FeedItem::Committed { chunk, counted: judged.counted });
+        let chunk = PoolChunk {
+            pool,
+            chunk: judged.chunk,
+        };
+        self.feed.push(FeedItem::Committed {
+            chunk,
+            counted: judged.counted,
+        });
         Ok(tickets)
     }
 }
@@ -488,15 +619,19 @@ fn check_manifest(
     };
     let sums = parts.iter().map(StagedPart::sum).collect();
     let ids = rest.iter().map(|chunk| chunk.id).collect();
-    let outline =
-        Outline::verified(file.id, file.size, file.chunk_size, sums, ids).map_err(|e| bad(e.to_string()))?;
+    let outline = Outline::verified(file.id, file.size, file.chunk_size, sums, ids)
+        .map_err(|e| bad(e.to_string()))?;
     if let Some(i) = (0..rest.len()).find(|&i| outline.rest_length(i) != rest[i].length) {
         let (wanted, found) = (outline.rest_length(i), rest[i].length);
         let number = parts.len() * MAX_CHUNKS_PER_COMMIT + i;
-        return Err(bad(format!("chunk {number} of the file should be {wanted} bytes long, but is {found}")));
+        return Err(bad(format!(
+            "chunk {number} of the file should be {wanted} bytes long, but is {found}"
+        )));
     }
     if blocks != outline.root_block() {
-        return Err(bad("the manifest blocks in the commit do not match the file".into()));
+        return Err(bad(
+            "the manifest blocks in the commit do not match the file".into(),
+        ));
     }
     Ok(*outline.root())
 }
@@ -519,8 +654,13 @@ fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcE
             );
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
-        let weight =
-            |chunk: &PromisedChunk| (!chunk.promises.is_empty(), chunk.row_version, chunk.promises.len());
+        let weight = |chunk: &PromisedChunk| {
+            (
+                !chunk.promises.is_empty(),
+                chunk.row_version,
+                chunk.promises.len(),
+            )
+        };
         *places += 1;
         if weight(chunk) > weight(best) {
             *best = chunk;

@@ -17,7 +17,9 @@ impl Context<'_> {
         } else if self.txn.first_under(keys::GATEWAYS, MAX_GATEWAYS)?.len() == MAX_GATEWAYS {
             let reason = format!("the cluster already has {MAX_GATEWAYS} gateways");
             let hint = "revoke the gateways that are gone; `wmall health` lists them";
-            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(hint).into());
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
+                .hint(hint)
+                .into());
         } else {
             self.record_holder(Role::Gateway, name)?;
             self.txn.put(keys::gateway(name), name);
@@ -29,6 +31,10 @@ impl Context<'_> {
 impl State {
     /// Returns the gateways that have started, and have neither shut down nor been revoked.
     pub fn gateways(&self) -> Result<Vec<NodeName>, StoreError> {
-        self.store.scan(keys::GATEWAYS, None, MAX_GATEWAYS)?.iter().map(|(_, name)| decode(name)).collect()
+        self.store
+            .scan(keys::GATEWAYS, None, MAX_GATEWAYS)?
+            .iter()
+            .map(|(_, name)| decode(name))
+            .collect()
     }
 }

@@ -35,7 +35,9 @@ impl Context<'_> {
                 Due::Pin(id) => {
                     self.txn.remove(keys::due(at_ms, &Due::Pin(id)));
                     let key = keys::file(&id);
-                    let Some(mut file) = self.txn.get::<StoredFile>(&key)? else { continue };
+                    let Some(mut file) = self.txn.get::<StoredFile>(&key)? else {
+                        continue;
+                    };
                     file.record.pin = Pin::None;
                     self.txn.put(key, &file);
                     self.release_if_unused(&id)?;
@@ -61,7 +63,9 @@ impl Context<'_> {
     /// Removes a file and releases its chunk lists if it has no references and no pin.
     pub(crate) fn release_if_unused(&mut self, id: &FileId) -> Result<(), StoreError> {
         let key = keys::file(id);
-        let Some(stored) = self.txn.get::<StoredFile>(&key)? else { return Ok(()) };
+        let Some(stored) = self.txn.get::<StoredFile>(&key)? else {
+            return Ok(());
+        };
         let file = &stored.record;
         if file.references > 0 || file.pin != Pin::None {
             return Ok(());
@@ -95,8 +99,12 @@ impl Context<'_> {
         };
         lower(&mut record.references, places);
         if record.references == 0 && record.condemned.is_none() {
-            record.condemned = Some(Condemned { at: self.index, since_ms: self.now_ms });
-            self.txn.put(keys::condemned(self.now_ms, pool, chunk), &self.index);
+            record.condemned = Some(Condemned {
+                at: self.index,
+                since_ms: self.now_ms,
+            });
+            self.txn
+                .put(keys::condemned(self.now_ms, pool, chunk), &self.index);
             let condemned = &mut self.derived.counters.condemned;
             condemned.chunks += 1;
             condemned.bytes += u64::from(record.length);
@@ -106,9 +114,15 @@ impl Context<'_> {
     }
 
     /// Clears a chunk's condemned state, if set. Called when the chunk is referenced again or deleted.
-    pub(crate) fn clear_condemned(&mut self, pool: PoolId, chunk: &ChunkId, record: &mut ChunkRecord) {
+    pub(crate) fn clear_condemned(
+        &mut self,
+        pool: PoolId,
+        chunk: &ChunkId,
+        record: &mut ChunkRecord,
+    ) {
         if let Some(condemned) = record.condemned.take() {
-            self.txn.remove(keys::condemned(condemned.since_ms, pool, chunk));
+            self.txn
+                .remove(keys::condemned(condemned.since_ms, pool, chunk));
             let counters = &mut self.derived.counters.condemned;
             lower(&mut counters.chunks, 1);
             lower(&mut counters.bytes, u64::from(record.length));
@@ -123,12 +137,16 @@ impl Context<'_> {
         }
         for &CondemnedChunk { pool, chunk, at } in chunks {
             let key = keys::chunk(pool, &chunk);
-            let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else { continue };
+            let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
+                continue;
+            };
             if record.references > 0 || record.condemned.map(|c| c.at) != Some(at) {
                 continue;
             }
             // Only empty pools are removed, so every chunk has a replica set.
-            let Some((group, row)) = self.derived.topology.row_of(pool, &chunk) else { continue };
+            let Some((group, row)) = self.derived.topology.row_of(pool, &chunk) else {
+                continue;
+            };
             for disk in row.holders().map(|(_, disk)| disk).collect::<Vec<_>>() {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
             }
@@ -170,15 +188,25 @@ impl State {
     }
 
     /// Returns the chunks condemned at or before `up_to_ms`.
-    pub fn condemned(&self, up_to_ms: u64, limit: usize) -> Result<Vec<CondemnedChunk>, StoreError> {
+    pub fn condemned(
+        &self,
+        up_to_ms: u64,
+        limit: usize,
+    ) -> Result<Vec<CondemnedChunk>, StoreError> {
         let _one_index = self.read();
         let mut chunks = Vec::new();
         for (key, value) in self.store.scan(keys::CONDEMNED, None, limit)? {
-            let Some((since, pool, chunk)) = keys::parse_condemned(&key) else { continue };
+            let Some((since, pool, chunk)) = keys::parse_condemned(&key) else {
+                continue;
+            };
             if since > up_to_ms {
                 break;
             }
-            chunks.push(CondemnedChunk { pool, chunk, at: decode(&value)? });
+            chunks.push(CondemnedChunk {
+                pool,
+                chunk,
+                at: decode(&value)?,
+            });
         }
         Ok(chunks)
     }
@@ -188,26 +216,42 @@ impl State {
         let derived = self.read();
         let before = derived.counters.fenced_before_ms;
         let page = self.store.scan(keys::UPLOAD_PARTS, None, limit)?;
-        let parts = page.iter().filter_map(|(key, _)| keys::parse_upload_part(key));
-        Ok(parts.take_while(|(upload, ..)| upload.started_ms() < before).collect())
+        let parts = page
+            .iter()
+            .filter_map(|(key, _)| keys::parse_upload_part(key));
+        Ok(parts
+            .take_while(|(upload, ..)| upload.started_ms() < before)
+            .collect())
     }
 
     /// Returns those of `chunks` that are committed, belong on `disk`, and have no repair ticket for it yet.
     /// Filtering bad-piece reports with this keeps useless ones out of the Raft log.
-    pub fn unreported(&self, disk: DiskId, chunks: &[PoolChunk]) -> Result<Vec<PoolChunk>, StoreError> {
+    pub fn unreported(
+        &self,
+        disk: DiskId,
+        chunks: &[PoolChunk],
+    ) -> Result<Vec<PoolChunk>, StoreError> {
         let derived = self.read();
         let mut unreported = self.pieces_known_by(&derived, disk, chunks)?.committed;
         let mut failed = None;
         unreported.retain(|chunk| {
-            let ticket = self.store.get(&keys::ticket(disk, chunk.pool, &chunk.chunk));
-            ticket.map_err(|error| failed = Some(error)).is_ok_and(|ticket| ticket.is_none())
+            let ticket = self
+                .store
+                .get(&keys::ticket(disk, chunk.pool, &chunk.chunk));
+            ticket
+                .map_err(|error| failed = Some(error))
+                .is_ok_and(|ticket| ticket.is_none())
         });
         failed.map_or(Ok(unreported), Err)
     }
 
     /// Returns those of `chunks` that are committed and belong on `disk`. Also returns the upload fence and
     /// whether deletion is suspended, so that the disk can decide which pieces to keep.
-    pub fn pieces_known(&self, disk: DiskId, chunks: &[PoolChunk]) -> Result<PiecesKnown, StoreError> {
+    pub fn pieces_known(
+        &self,
+        disk: DiskId,
+        chunks: &[PoolChunk],
+    ) -> Result<PiecesKnown, StoreError> {
         self.pieces_known_by(&self.read(), disk, chunks)
     }
 
@@ -219,15 +263,24 @@ impl State {
     ) -> Result<PiecesKnown, StoreError> {
         let mut committed = Vec::new();
         for chunk in chunks {
-            let row = derived.topology.row_of(chunk.pool, &chunk.chunk).map(|(_, row)| row);
+            let row = derived
+                .topology
+                .row_of(chunk.pool, &chunk.chunk)
+                .map(|(_, row)| row);
             if row.is_some_and(|row| row.involves(disk))
                 && self.chunk_record(chunk.pool, &chunk.chunk)?.is_some()
             {
                 committed.push(*chunk);
             }
         }
-        let (fenced_before_ms, deletion_held) =
-            (derived.counters.fenced_before_ms, derived.counters.deletion_held);
-        Ok(PiecesKnown { committed, fenced_before_ms, deletion_held })
+        let (fenced_before_ms, deletion_held) = (
+            derived.counters.fenced_before_ms,
+            derived.counters.deletion_held,
+        );
+        Ok(PiecesKnown {
+            committed,
+            fenced_before_ms,
+            deletion_held,
+        })
     }
 }

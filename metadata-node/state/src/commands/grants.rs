@@ -40,7 +40,14 @@ impl Context<'_> {
             self.start_indexing()?;
         }
         if let Some(policy) = self.policy()? {
-            self.txn.put(keys::GRANTS.to_vec(), &Policy { is_wanted, epoch: policy.epoch + 1, ..policy });
+            self.txn.put(
+                keys::GRANTS.to_vec(),
+                &Policy {
+                    is_wanted,
+                    epoch: policy.epoch + 1,
+                    ..policy
+                },
+            );
         }
         Ok(Response::Done)
     }
@@ -50,7 +57,12 @@ impl Context<'_> {
         if self.policy()?.is_none() {
             self.txn.put(
                 keys::GRANTS.to_vec(),
-                &Policy { is_wanted: false, secret: None, epoch: 0, cursor: Some(KINDS[..1].to_vec()) },
+                &Policy {
+                    is_wanted: false,
+                    secret: None,
+                    epoch: 0,
+                    cursor: Some(KINDS[..1].to_vec()),
+                },
             );
         }
         Ok(())
@@ -63,7 +75,13 @@ impl Context<'_> {
     /// Voids all grants by changing their key.
     pub(crate) fn void_grants(&mut self) -> Result<(), StoreError> {
         if let Some(policy) = self.policy()? {
-            self.txn.put(keys::GRANTS.to_vec(), &Policy { epoch: policy.epoch + 1, ..policy });
+            self.txn.put(
+                keys::GRANTS.to_vec(),
+                &Policy {
+                    epoch: policy.epoch + 1,
+                    ..policy
+                },
+            );
         }
         Ok(())
     }
@@ -85,12 +103,10 @@ impl Context<'_> {
 
     fn referred_to_by(&self, key: &[u8]) -> Result<Option<(BucketName, FileId)>, StoreError> {
         Ok(match key.first() {
-            Some(b'o') => {
-                keys::bucket_in(key).zip(self.txn.get::<ObjectRecord>(key)?.map(|object| object.file))
-            }
-            Some(b'x') => {
-                keys::bucket_in(key).zip(self.txn.get::<TrashRecord>(key)?.map(|old| old.object.file))
-            }
+            Some(b'o') => keys::bucket_in(key)
+                .zip(self.txn.get::<ObjectRecord>(key)?.map(|object| object.file)),
+            Some(b'x') => keys::bucket_in(key)
+                .zip(self.txn.get::<TrashRecord>(key)?.map(|old| old.object.file)),
             _ => {
                 let upload = keys::upload_of_part(key)
                     .map(|id| self.txn.get::<StoredMultipart>(&keys::multipart(&id)));
@@ -102,7 +118,9 @@ impl Context<'_> {
 
     /// Sets the secret if there is none, and indexes some of the records that predate the policy.
     pub(crate) fn prepare_grants(&mut self, random: &Secret) -> Outcome {
-        let Some(mut policy) = self.policy()? else { return Ok(Response::Done) };
+        let Some(mut policy) = self.policy()? else {
+            return Ok(Response::Done);
+        };
         policy.secret.get_or_insert(blake3::hash(&random.0).into());
         let mut left = STEP;
         while let Some(after) = policy.cursor.clone().filter(|_| left > 0) {
@@ -113,7 +131,10 @@ impl Context<'_> {
                 }
             }
             left -= owners.len();
-            let next_kind = KINDS.into_iter().find(|kind| *kind > after[0]).map(|kind| vec![kind]);
+            let next_kind = KINDS
+                .into_iter()
+                .find(|kind| *kind > after[0])
+                .map(|kind| vec![kind]);
             policy.cursor = if left == 0 { owners.pop() } else { next_kind };
         }
         self.txn.put(keys::GRANTS.to_vec(), &policy);

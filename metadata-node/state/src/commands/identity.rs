@@ -21,15 +21,23 @@ const MAX_TOKENS: usize = 1024;
 impl Context<'_> {
     pub(crate) fn create_token(&mut self, token: TokenRecord) -> Outcome {
         if self.derived.join_tokens.contains_key(&token.id) {
-            return Err(
-                RpcError::new(ErrorCode::AlreadyExists, "a join token with this ID already exists").into()
-            );
+            return Err(RpcError::new(
+                ErrorCode::AlreadyExists,
+                "a join token with this ID already exists",
+            )
+            .into());
         }
         let now = self.now_ms;
-        let expired = self.derived.join_tokens.values().filter(|t| t.expires_ms <= now).map(|t| t.id);
+        let expired = self
+            .derived
+            .join_tokens
+            .values()
+            .filter(|t| t.expires_ms <= now)
+            .map(|t| t.id);
         let expired: Vec<TokenId> = expired.collect();
         if self.derived.join_tokens.len() - expired.len() >= MAX_TOKENS {
-            let reason = format!("the limit of {MAX_TOKENS} unexpired join tokens has been reached");
+            let reason =
+                format!("the limit of {MAX_TOKENS} unexpired join tokens has been reached");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
                 .hint("remove one with `wmall node token rm`")
                 .into());
@@ -64,7 +72,11 @@ impl Context<'_> {
             RpcError::new(ErrorCode::BadToken, why)
                 .hint("ask an operator to create a new token with `wmall node token create`")
         };
-        let token = self.derived.join_tokens.get(&id).filter(|t| t.expires_ms > self.now_ms);
+        let token = self
+            .derived
+            .join_tokens
+            .get(&id)
+            .filter(|t| t.expires_ms > self.now_ms);
         let Some(token) = token.cloned() else {
             return Err(bad("the token is unknown or has expired".into()).into());
         };
@@ -75,7 +87,9 @@ impl Context<'_> {
         }
         match &token.name {
             Some(bound) if *bound != name => {
-                return Err(bad(format!("the token was issued for {bound}, not for {name}")).into());
+                return Err(
+                    bad(format!("the token was issued for {bound}, not for {name}")).into(),
+                );
             }
             None if self.is_taken(&name) => {
                 let reason = format!("the name {name} is already in use");
@@ -92,7 +106,13 @@ impl Context<'_> {
             let known: Option<User> = self.txn.get(&keys::user(&name))?;
             if known.is_none() || !token.scopes.is_empty() {
                 let scopes = token.scopes.clone();
-                self.txn.put(keys::user(&name), &User { name: name.clone(), scopes });
+                self.txn.put(
+                    keys::user(&name),
+                    &User {
+                        name: name.clone(),
+                        scopes,
+                    },
+                );
                 if known.is_some() {
                     self.void_grants()?;
                 }
@@ -102,8 +122,15 @@ impl Context<'_> {
         if token.role == Role::Data && token.wait_for_layout {
             self.wait_for_layout(&name);
         }
-        self.append_audit_record(None, format!("join as {} {name} with token {id}", token.role), None);
-        let used = TokenRecord { used: Some((name, key)), ..token };
+        self.append_audit_record(
+            None,
+            format!("join as {} {name} with token {id}", token.role),
+            None,
+        );
+        let used = TokenRecord {
+            used: Some((name, key)),
+            ..token
+        };
         self.txn.put(keys::token(&id), &used);
         self.derived.join_tokens.insert(id, used);
         Ok(Response::Done)
@@ -122,13 +149,20 @@ impl Context<'_> {
     }
 
     fn is_member(&self, name: &NodeName) -> bool {
-        self.derived.applied.members().iter().any(|member| member.name == *name)
+        self.derived
+            .applied
+            .members()
+            .iter()
+            .any(|member| member.name == *name)
     }
 
     /// Records that a principal has used this name and role. The cluster keeps no list of issued
     /// certificates.
     pub(crate) fn record_holder(&mut self, role: Role, name: &NodeName) -> Result<(), StoreError> {
-        let key = keys::holder(&Actor { role, name: name.clone() });
+        let key = keys::holder(&Actor {
+            role,
+            name: name.clone(),
+        });
         if self.txn.get::<()>(&key)?.is_none() {
             self.txn.put(key, &());
         }
@@ -140,18 +174,39 @@ impl Context<'_> {
     fn roles_of(&self, name: &NodeName) -> Result<Vec<Role>, StoreError> {
         let mut roles = Vec::new();
         for &role in Role::EVERY {
-            let actor = Actor { role, name: name.clone() };
-            let revoked = self.derived.topology.revoked.iter().any(|r| r.actor == actor);
-            let token = self.derived.join_tokens.values().any(|t| token_belongs_to(t, &actor));
+            let actor = Actor {
+                role,
+                name: name.clone(),
+            };
+            let revoked = self
+                .derived
+                .topology
+                .revoked
+                .iter()
+                .any(|r| r.actor == actor);
+            let token = self
+                .derived
+                .join_tokens
+                .values()
+                .any(|t| token_belongs_to(t, &actor));
             if revoked || token || self.txn.get::<()>(&keys::holder(&actor))?.is_some() {
                 roles.push(role);
             }
         }
         // A user who has scopes but never joined could be a client or a validator, unless it has an access key.
         let users = [Role::Validator, Role::Client];
-        if !roles.iter().any(|r| users.contains(r)) && self.txn.get::<User>(&keys::user(name))?.is_some() {
-            let has_key = !self.txn.first_under(&keys::access_keys_of(name), 1)?.is_empty();
-            roles.extend(users.into_iter().filter(|role| !has_key || *role == Role::Client));
+        if !roles.iter().any(|r| users.contains(r))
+            && self.txn.get::<User>(&keys::user(name))?.is_some()
+        {
+            let has_key = !self
+                .txn
+                .first_under(&keys::access_keys_of(name), 1)?
+                .is_empty();
+            roles.extend(
+                users
+                    .into_iter()
+                    .filter(|role| !has_key || *role == Role::Client),
+            );
         }
         Ok(roles)
     }
@@ -180,7 +235,12 @@ impl Context<'_> {
     ///
     /// A metadata node can issue itself a new certificate, so its name is revoked permanently. With an
     /// explicit `role`, the principal need not be known, since certificates can be issued offline.
-    pub(crate) fn revoke(&mut self, name: NodeName, role: Option<Role>, by: Option<Actor>) -> Outcome {
+    pub(crate) fn revoke(
+        &mut self,
+        name: NodeName,
+        role: Option<Role>,
+        by: Option<Actor>,
+    ) -> Outcome {
         let role = match role {
             Some(role) => role,
             None => self.only_role_of(&name)?,
@@ -204,13 +264,26 @@ impl Context<'_> {
                 )
                 .into());
         }
-        let listed = Actor { role: role.recorded_as(), name: actor.name.clone() };
-        let known = self.derived.topology.revoked.iter().any(|r| r.actor == listed);
+        let listed = Actor {
+            role: role.recorded_as(),
+            name: actor.name.clone(),
+        };
+        let known = self
+            .derived
+            .topology
+            .revoked
+            .iter()
+            .any(|r| r.actor == listed);
         let ended = |r: &Revocation| {
-            r.before != Revocation::FOR_GOOD && r.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
+            r.before != Revocation::FOR_GOOD
+                && r.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
         };
         let revoked = &self.derived.topology.revoked;
-        let expired: Vec<Actor> = revoked.iter().filter(|r| ended(r)).map(|r| r.actor.clone()).collect();
+        let expired: Vec<Actor> = revoked
+            .iter()
+            .filter(|r| ended(r))
+            .map(|r| r.actor.clone())
+            .collect();
         if !known && revoked.len() - expired.len() >= MAX_REVOKED {
             let reason = format!("the revocation list is full ({MAX_REVOKED} entries)");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
@@ -220,9 +293,16 @@ impl Context<'_> {
                 )
                 .into());
         }
-        expired.iter().for_each(|actor| self.txn.remove(keys::revoked(actor)));
+        expired
+            .iter()
+            .for_each(|actor| self.txn.remove(keys::revoked(actor)));
         // Remove the principal's tokens, used or not, so that it cannot join again with one of them.
-        let tokens = self.derived.join_tokens.values().filter(|t| token_belongs_to(t, &actor)).map(|t| t.id);
+        let tokens = self
+            .derived
+            .join_tokens
+            .values()
+            .filter(|t| token_belongs_to(t, &actor))
+            .map(|t| t.id);
         let tokens: Vec<TokenId> = tokens.collect();
         tokens.into_iter().for_each(|id| self.remove_token(id));
         match role {
@@ -232,8 +312,16 @@ impl Context<'_> {
         }
         let at_ms = self.now_ms;
         let topology = self.change_topology(ChangedPart::Rest);
-        let before = if role == Role::Metadata { Revocation::FOR_GOOD } else { topology.version };
-        let revocation = Revocation { actor: listed.clone(), before, at_ms };
+        let before = if role == Role::Metadata {
+            Revocation::FOR_GOOD
+        } else {
+            topology.version
+        };
+        let revocation = Revocation {
+            actor: listed.clone(),
+            before,
+            at_ms,
+        };
         let revoked = &mut topology.revoked;
         revoked.retain(|r| r.actor != listed && !expired.contains(&r.actor));
         let at = revoked.partition_point(|r| r.actor < listed);
@@ -261,7 +349,8 @@ impl Context<'_> {
 /// Returns whether the token is bound to `actor` or was used by it.
 fn token_belongs_to(token: &TokenRecord, actor: &Actor) -> bool {
     let used = token.used.as_ref().map(|(name, _)| name);
-    token.role == actor.role && (token.name.as_ref() == Some(&actor.name) || used == Some(&actor.name))
+    token.role == actor.role
+        && (token.name.as_ref() == Some(&actor.name) || used == Some(&actor.name))
 }
 
 impl State {
@@ -274,6 +363,10 @@ impl State {
     pub fn scopes(&self, name: &NodeName) -> Result<Vec<Scope>, StoreError> {
         let _one_map = self.read();
         let stored = self.store.get(&keys::user(name))?;
-        Ok(stored.map(|bytes| decode::<User>(&bytes)).transpose()?.map(|u| u.scopes).unwrap_or_default())
+        Ok(stored
+            .map(|bytes| decode::<User>(&bytes))
+            .transpose()?
+            .map(|u| u.scopes)
+            .unwrap_or_default())
     }
 }

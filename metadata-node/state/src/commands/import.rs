@@ -17,10 +17,18 @@ impl Context<'_> {
         let (mut stored, file_key) = self.file(&file)?;
         let size = stored.record.size;
         match reference {
-            Reference::Object { bucket, name, modified_ms } => {
+            Reference::Object {
+                bucket,
+                name,
+                modified_ms,
+            } => {
                 let rules = self.bucket_with(&bucket, &file, &stored.record)?.rules;
                 let key = keys::object(&bucket, &name);
-                if self.txn.get::<ObjectRecord>(&key)?.is_some_and(|object| object.file == file) {
+                if self
+                    .txn
+                    .get::<ObjectRecord>(&key)?
+                    .is_some_and(|object| object.file == file)
+                {
                     return Ok(Response::Done);
                 }
                 let place = (bucket, name);
@@ -33,11 +41,29 @@ impl Context<'_> {
                     return Err(RpcError::new(ErrorCode::Locked, reason).into());
                 }
                 self.point(&place, file, size, 0)?;
-                self.txn.put(key, &ObjectRecord { file, size, modified_ms });
+                self.txn.put(
+                    key,
+                    &ObjectRecord {
+                        file,
+                        size,
+                        modified_ms,
+                    },
+                );
             }
-            Reference::Removed { bucket, name, modified_ms, removed_ms, due_ms } => {
+            Reference::Removed {
+                bucket,
+                name,
+                modified_ms,
+                removed_ms,
+                due_ms,
+            } => {
                 let mut record = self.bucket_with(&bucket, &file, &stored.record)?;
-                check_quota(&bucket, "objects", record.objects + record.trash + 1, record.rules.max_objects)?;
+                check_quota(
+                    &bucket,
+                    "objects",
+                    record.objects + record.trash + 1,
+                    record.rules.max_objects,
+                )?;
                 check_quota(
                     &bucket,
                     "bytes",
@@ -45,12 +71,20 @@ impl Context<'_> {
                     record.rules.max_bytes,
                 )?;
                 self.change_references(&file, 1)?;
-                let object = ObjectRecord { file, size, modified_ms };
+                let object = ObjectRecord {
+                    file,
+                    size,
+                    modified_ms,
+                };
                 self.add_version(
                     &mut record,
                     &name,
                     VersionId::Null,
-                    &TrashRecord { object, removed_ms, due_ms },
+                    &TrashRecord {
+                        object,
+                        removed_ms,
+                        due_ms,
+                    },
                     Fate::Removed { shared: 0 },
                 )?;
                 self.txn.put(keys::bucket(&bucket), &record);
@@ -69,10 +103,17 @@ impl Context<'_> {
     }
 
     /// Returns the bucket if its pool stores the file.
-    fn bucket_with(&self, name: &BucketName, id: &FileId, file: &FileRecord) -> Result<Bucket, Refusal> {
+    fn bucket_with(
+        &self,
+        name: &BucketName,
+        id: &FileId,
+        file: &FileRecord,
+    ) -> Result<Bucket, Refusal> {
         let bucket = self.bucket(name)?;
         if !file.pools.contains(&bucket.pool) {
-            return Err(RpcError::not_found(format!("file {id} in the pool of bucket {name}")).into());
+            return Err(
+                RpcError::not_found(format!("file {id} in the pool of bucket {name}")).into(),
+            );
         }
         Ok(bucket)
     }

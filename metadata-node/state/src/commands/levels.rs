@@ -13,13 +13,16 @@ impl Context<'_> {
     pub(crate) fn check_release(&self, registration: &Registration) -> Result<(), RpcError> {
         let Registration { node, release, .. } = registration;
         if release.version.len() > Release::MAX_VERSION {
-            return Err(RpcError::new(ErrorCode::OutOfBounds, "the release version is longer than 32 bytes"));
+            return Err(RpcError::new(
+                ErrorCode::OutOfBounds,
+                "the release version is longer than 32 bytes",
+            ));
         }
         match self.derived.counters.feature_level {
             0 => Ok(()),
-            level => {
-                release.check(node, level).map_err(|refused| add_release_hint(refused, self.derived, level))
-            }
+            level => release
+                .check(node, level)
+                .map_err(|refused| add_release_hint(refused, self.derived, level)),
         }
     }
 
@@ -31,15 +34,22 @@ impl Context<'_> {
             return Ok(Response::Done);
         }
         if level < present {
-            let reason = format!("the cluster is at feature level {present}, which cannot be lowered");
+            let reason =
+                format!("the cluster is at feature level {present}, which cannot be lowered");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
         }
         for node in self.derived.topology.nodes.keys() {
-            let release = self.derived.starts.get(node).and_then(|starts| starts.release.as_ref());
+            let release = self
+                .derived
+                .starts
+                .get(node)
+                .and_then(|starts| starts.release.as_ref());
             let reason = match release.map(|release| release.lacks(node, level)) {
                 Some(None) => continue,
                 Some(Some(reason)) => reason,
-                None => format!("{node} has not reported its release since the metadata was restored"),
+                None => {
+                    format!("{node} has not reported its release since the metadata was restored")
+                }
             };
             return Err(RpcError::new(ErrorCode::Unsafe, reason)
                 .hint("upgrade the node first; `wmall upgrade status` lists each node's release")
@@ -56,12 +66,15 @@ impl Context<'_> {
 
 /// Adds a hint that names a release to install, if any data node runs one that supports `level`.
 fn add_release_hint(refused: RpcError, known: &Derived, level: u32) -> RpcError {
-    let releases = known.starts.values().filter_map(|starts| starts.release.as_ref());
+    let releases = known
+        .starts
+        .values()
+        .filter_map(|starts| starts.release.as_ref());
     let fits = |release: &&Release| (release.oldest_level..=release.newest_level).contains(&level);
     match releases.filter(fits).map(|release| &release.version).min() {
-        Some(version) => {
-            refused.hint(format!("install release {version}, which other nodes run at this feature level"))
-        }
+        Some(version) => refused.hint(format!(
+            "install release {version}, which other nodes run at this feature level"
+        )),
         None => refused,
     }
 }
@@ -119,7 +132,10 @@ impl State {
     /// Like [`Self::check_role`], for versions and the settings of S3 clients.
     pub fn check_versions(&self) -> Result<(), RpcError> {
         self.wait_for_level()?;
-        self.require_level(wmall_proto::release::VERSIONS, "versions, locks, tags, CORS and rights by prefix")
+        self.require_level(
+            wmall_proto::release::VERSIONS,
+            "versions, locks, tags, CORS and rights by prefix",
+        )
     }
 
     /// Like [`Self::check_role`], for the commands that follow a restore.
@@ -130,7 +146,11 @@ impl State {
     /// Like [`Self::check_role`], for storing the keyring of a sealed bucket. Also checks its size.
     pub fn check_keyring(&self, keyring: &[u8]) -> Result<(), RpcError> {
         const MAX_KEYRING_BYTES: usize = 64 << 10;
-        wmall_proto::rpc::batch::check_limit("bytes per keyring", keyring.len(), MAX_KEYRING_BYTES)?;
+        wmall_proto::rpc::batch::check_limit(
+            "bytes per keyring",
+            keyring.len(),
+            MAX_KEYRING_BYTES,
+        )?;
         self.wait_for_level()?;
         self.require_level(SEALED_BUCKETS, "sealed buckets")
     }
@@ -144,9 +164,9 @@ impl State {
             NameCommand::BeginMultipart(.., attributes) => {
                 self.check_gateways().and_then(|()| attributes.check())
             }
-            NameCommand::Version(_, VersionChange::Tags(tags)) => {
-                self.check_versions().and_then(|()| check_tags(tags, MAX_TAGS))
-            }
+            NameCommand::Version(_, VersionChange::Tags(tags)) => self
+                .check_versions()
+                .and_then(|()| check_tags(tags, MAX_TAGS)),
             NameCommand::Version(..) => self.check_versions(),
             NameCommand::AbortMultipart(..) => self.check_gateways(),
             _ => Ok(()),
@@ -162,7 +182,10 @@ impl State {
     /// Fails with `Busy` in a new cluster, which gets its level in a moment. `Unsupported` would be final.
     fn wait_for_level(&self) -> Result<(), RpcError> {
         match self.feature_level() {
-            0 => Err(RpcError::new(ErrorCode::Busy, "the leader has not set the feature level yet")),
+            0 => Err(RpcError::new(
+                ErrorCode::Busy,
+                "the leader has not set the feature level yet",
+            )),
             _ => Ok(()),
         }
     }
@@ -172,14 +195,18 @@ impl State {
         if level >= needed {
             return Ok(());
         }
-        let reason =
-            format!("{features} require feature level {needed}, but the cluster is at level {level}");
+        let reason = format!(
+            "{features} require feature level {needed}, but the cluster is at level {level}"
+        );
         Err(RpcError::new(ErrorCode::Unsupported, reason)
             .hint("upgrade every process to the new release, then run `wmall upgrade finalize`"))
     }
 
     /// Returns the release that a data node reported when it last registered.
     pub fn release_of(&self, node: &NodeName) -> Option<Release> {
-        self.read().starts.get(node).and_then(|starts| starts.release.clone())
+        self.read()
+            .starts
+            .get(node)
+            .and_then(|starts| starts.release.clone())
     }
 }

@@ -27,11 +27,18 @@ impl Context<'_> {
     /// plan will use the current one.
     pub(crate) fn move_slots(&mut self, moves: &[SlotMove]) -> Outcome {
         let mut moved: BTreeMap<Reason, u64> = BTreeMap::new();
-        let rows = self.derived.topology.pools.values().flat_map(|table| &table.rows);
+        let rows = self
+            .derived
+            .topology
+            .pools
+            .values()
+            .flat_map(|table| &table.rows);
         let mut moving: usize = rows.map(|row| row.sources.iter().flatten().count()).sum();
         for planned in moves {
             let row = self.row(planned.group);
-            let Some(row) = row.filter(|row| row.version == planned.row_version) else { continue };
+            let Some(row) = row.filter(|row| row.version == planned.row_version) else {
+                continue;
+            };
             // The limit keeps the cluster map small enough for one message. Skipped moves are planned again.
             if moving < MAX_MOVING && self.is_valid_move(&row, planned) {
                 moving += 1;
@@ -58,10 +65,16 @@ impl Context<'_> {
         let mut others = row.holders().filter(|(slot, _)| *slot != planned.slot);
         let fits = node(&planned.to).is_some_and(|to| others.all(|(_, d)| node(&d) != Some(to)));
         // Moving back to one of the slot's sources does not increase their number.
-        let sources = row.sources.get(usize::from(planned.slot)).map_or(&[][..], Vec::as_slice);
+        let sources = row
+            .sources
+            .get(usize::from(planned.slot))
+            .map_or(&[][..], Vec::as_slice);
         let goes_back = sources.iter().any(|source| source.disk == planned.to);
         let fits = fits && (sources.len() < MAX_SOURCES || goes_back);
-        fits && row.slots.get(usize::from(planned.slot)).is_some_and(|from| *from != planned.to)
+        fits && row
+            .slots
+            .get(usize::from(planned.slot))
+            .is_some_and(|from| *from != planned.to)
     }
 
     fn move_slot(&mut self, planned: &SlotMove, mut row: PgRow) -> Result<(), Refusal> {
@@ -71,8 +84,15 @@ impl Context<'_> {
         // unfinished, pieces written since then exist only on the old disk. It is then kept with the earlier
         // sources, and none of them counts.
         let arrived = row.dirty_at[slot].is_none() && row.sources[slot].is_empty();
-        let mut sources = vec![Source { disk: from, since: self.index, vouched: arrived }];
-        sources.extend(row.sources[slot].drain(..).map(|s| Source { vouched: false, ..s }));
+        let mut sources = vec![Source {
+            disk: from,
+            since: self.index,
+            vouched: arrived,
+        }];
+        sources.extend(row.sources[slot].drain(..).map(|s| Source {
+            vouched: false,
+            ..s
+        }));
         sources.retain(|s| s.disk != planned.to);
         row.slots[slot] = planned.to;
         row.dirty_at[slot] = Some(self.index);
@@ -85,12 +105,18 @@ impl Context<'_> {
     /// Makes a previous disk of a slot a source again, because it has a committed piece that the current disk
     /// lacks.
     pub(crate) fn adopt_source(&mut self, group: PgKey, slot: u8, disk: DiskId) {
-        let Some(mut row) = self.row(group) else { return };
+        let Some(mut row) = self.row(group) else {
+            return;
+        };
         if row.involves(disk) {
             return;
         }
         if let Some(sources) = row.sources.get_mut(usize::from(slot)) {
-            sources.push(Source { disk, since: self.index, vouched: false });
+            sources.push(Source {
+                disk,
+                since: self.index,
+                vouched: false,
+            });
             self.put_row(group, row);
         }
     }
@@ -101,9 +127,18 @@ impl Context<'_> {
         if self.derived.counters.deletion_held {
             return Ok(());
         }
-        let Some(mut row) = self.row(group) else { return Ok(()) };
-        let Some(slot) = row.slot_of(disk).map(usize::from) else { return Ok(()) };
-        let tickets = self.derived.tickets.get(&(disk, group)).copied().unwrap_or(0);
+        let Some(mut row) = self.row(group) else {
+            return Ok(());
+        };
+        let Some(slot) = row.slot_of(disk).map(usize::from) else {
+            return Ok(());
+        };
+        let tickets = self
+            .derived
+            .tickets
+            .get(&(disk, group))
+            .copied()
+            .unwrap_or(0);
         // Never release a source on the report of an untrusted disk.
         if row.dirty_at[slot].is_some() || tickets > 0 || !self.derived.topology.trusts(disk) {
             return Ok(());
@@ -114,7 +149,9 @@ impl Context<'_> {
         }
         self.put_row(group, row);
         self.record_arrival(disk);
-        sources.iter().try_for_each(|source| self.release(group, source.disk))
+        sources
+            .iter()
+            .try_for_each(|source| self.release(group, source.disk))
     }
 
     /// Completes the moves that were held back while deletion was suspended.
@@ -124,7 +161,10 @@ impl Context<'_> {
             for (number, row) in table.rows.iter().enumerate() {
                 for (slot, sources) in row.sources.iter().enumerate() {
                     if !sources.is_empty() {
-                        self.try_complete_move((pool, wmall_proto::PgId(number as u32)), row.slots[slot])?;
+                        self.try_complete_move(
+                            (pool, wmall_proto::PgId(number as u32)),
+                            row.slots[slot],
+                        )?;
                     }
                 }
             }
@@ -136,9 +176,19 @@ impl Context<'_> {
     /// drop its pieces.
     fn release(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         self.drop_tickets(group, disk)?;
-        let bits = self.derived.topology.pools.get(&group.0).map(|t| t.pool.pg_bits);
+        let bits = self
+            .derived
+            .topology
+            .pools
+            .get(&group.0)
+            .map(|t| t.pool.pg_bits);
         if let Some(pg_bits) = bits {
-            self.feed.push(FeedItem::Released { pool: group.0, pg: group.1, pg_bits, disk });
+            self.feed.push(FeedItem::Released {
+                pool: group.0,
+                pg: group.1,
+                pg_bits,
+                disk,
+            });
         }
         Ok(())
     }
@@ -155,9 +205,13 @@ impl Context<'_> {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
-                let Some(slot) = row.source_slot_of(disk) else { continue };
+                let Some(slot) = row.source_slot_of(disk) else {
+                    continue;
+                };
                 let mut row = row.clone();
-                row.sources[usize::from(slot)].iter_mut().for_each(|s| s.vouched = false);
+                row.sources[usize::from(slot)]
+                    .iter_mut()
+                    .for_each(|s| s.vouched = false);
                 self.put_row((pool, wmall_proto::PgId(number as u32)), row);
             }
         }
@@ -165,9 +219,13 @@ impl Context<'_> {
 
     /// Stops counting the sources of the slot in `group` that has `disk` among its sources, if there is one.
     pub(crate) fn distrust_source_of(&mut self, group: PgKey, disk: DiskId) {
-        let Some(mut row) = self.row(group) else { return };
+        let Some(mut row) = self.row(group) else {
+            return;
+        };
         if let Some(slot) = row.source_slot_of(disk) {
-            row.sources[usize::from(slot)].iter_mut().for_each(|s| s.vouched = false);
+            row.sources[usize::from(slot)]
+                .iter_mut()
+                .for_each(|s| s.vouched = false);
             self.put_row(group, row);
         }
     }
@@ -190,27 +248,46 @@ impl Context<'_> {
 
     /// Applies `change` to a disk's entry in the cluster map. Returns whether the entry changed.
     pub(crate) fn change_disk(&mut self, disk: DiskId, change: impl FnOnce(&mut DiskInfo)) -> bool {
-        let Some(known) = self.derived.topology.disks.get(&disk) else { return false };
+        let Some(known) = self.derived.topology.disks.get(&disk) else {
+            return false;
+        };
         let mut changed = known.clone();
         change(&mut changed);
         let differs = changed != *known;
         if differs {
             self.txn.put(keys::disk(disk), &changed);
-            self.change_topology(ChangedPart::Rest).disks.insert(disk, changed);
+            self.change_topology(ChangedPart::Rest)
+                .disks
+                .insert(disk, changed);
         }
         differs
     }
 
     /// Closes all repair tickets of a disk in a placement group.
     pub(crate) fn drop_tickets(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
-        if self.derived.tickets.get(&(disk, group)).copied().unwrap_or(0) == 0 {
+        if self
+            .derived
+            .tickets
+            .get(&(disk, group))
+            .copied()
+            .unwrap_or(0)
+            == 0
+        {
             return Ok(());
         }
-        let bits = self.derived.topology.pools.get(&group.0).map(|t| t.pool.pg_bits);
+        let bits = self
+            .derived
+            .topology
+            .pools
+            .get(&group.0)
+            .map(|t| t.pool.pg_bits);
         let Some(bits) = bits else { return Ok(()) };
         let (low, high) = group.1.range(bits);
         let [low, high] = [low, high].map(|chunk| keys::ticket(disk, group.0, &chunk));
-        for key in self.txn.keys_between(&keys::tickets_of(disk), &low, &high)? {
+        for key in self
+            .txn
+            .keys_between(&keys::tickets_of(disk), &low, &high)?
+        {
             if let Some((.., chunk)) = keys::parse_ticket(&key) {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
             }
@@ -223,7 +300,10 @@ impl Context<'_> {
     pub(crate) fn mark_unverified(&mut self, disk: DiskId) {
         let groups = clean_groups(&self.derived.topology, disk);
         if !groups.is_empty() {
-            self.emit(EventKind::DiskUnvouched { disk, groups: groups.len() as u64 });
+            self.emit(EventKind::DiskUnvouched {
+                disk,
+                groups: groups.len() as u64,
+            });
         }
         for group in groups {
             self.set_dirty(group, disk, Some(UNVERIFIED));
@@ -235,7 +315,10 @@ impl Context<'_> {
     pub(crate) fn mark_all_dirty(&mut self, disk: DiskId) {
         let groups: Vec<PgKey> = groups_of(&self.derived.topology, disk);
         if !groups.is_empty() {
-            self.emit(EventKind::DiskUnvouched { disk, groups: groups.len() as u64 });
+            self.emit(EventKind::DiskUnvouched {
+                disk,
+                groups: groups.len() as u64,
+            });
         }
         for group in groups {
             self.set_dirty(group, disk, Some(self.index));
@@ -246,6 +329,13 @@ impl Context<'_> {
 
 /// Returns the placement groups in which `disk` has a slot that is not dirty.
 pub fn clean_groups(topology: &Topology, disk: DiskId) -> Vec<PgKey> {
-    let is_clean = |group: &PgKey| topology.row(*group).is_some_and(|row| row.clean_slot_of(disk).is_some());
-    groups_of(topology, disk).into_iter().filter(is_clean).collect()
+    let is_clean = |group: &PgKey| {
+        topology
+            .row(*group)
+            .is_some_and(|row| row.clean_slot_of(disk).is_some())
+    };
+    groups_of(topology, disk)
+        .into_iter()
+        .filter(is_clean)
+        .collect()
 }

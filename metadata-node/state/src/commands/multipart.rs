@@ -44,30 +44,60 @@ impl StoredMultipart {
         name: &ObjectName,
         id: &UploadId,
     ) -> Result<Self, RpcError> {
-        let found = found
-            .filter(|upload| !upload.ended && upload.made_at == bucket.made_at && upload.place.1 == *name);
+        let found = found.filter(|upload| {
+            !upload.ended && upload.made_at == bucket.made_at && upload.place.1 == *name
+        });
         found.ok_or_else(|| {
-            RpcError::new(ErrorCode::NotFound, format!("{} {id} of {}/{name}", Mark::NO_UPLOAD, bucket.name))
+            RpcError::new(
+                ErrorCode::NotFound,
+                format!("{} {id} of {}/{name}", Mark::NO_UPLOAD, bucket.name),
+            )
         })
     }
 }
 
 impl Context<'_> {
-    pub(crate) fn begin_multipart(&mut self, place: Place, id: &UploadId, attributes: Attributes) -> Outcome {
+    pub(crate) fn begin_multipart(
+        &mut self,
+        place: Place,
+        id: &UploadId,
+        attributes: Attributes,
+    ) -> Outcome {
         let made_at = self.bucket(&place.0)?.made_at;
-        if self.txn.get::<StoredMultipart>(&keys::multipart(id))?.is_some() {
+        if self
+            .txn
+            .get::<StoredMultipart>(&keys::multipart(id))?
+            .is_some()
+        {
             return Err(exists(format!("multipart upload {id}")).into());
         }
-        if self.txn.first_under(&keys::multiparts_of(made_at), MAX_OPEN)?.len() == MAX_OPEN {
-            let reason =
-                format!("bucket {} has {MAX_OPEN} unfinished multipart uploads; abort some", place.0);
+        if self
+            .txn
+            .first_under(&keys::multiparts_of(made_at), MAX_OPEN)?
+            .len()
+            == MAX_OPEN
+        {
+            let reason = format!(
+                "bucket {} has {MAX_OPEN} unfinished multipart uploads; abort some",
+                place.0
+            );
             return Err(RpcError::new(ErrorCode::QuotaExceeded, reason).into());
         }
         self.txn.put(
             keys::listed_multipart(made_at, &place.1, id),
-            &Multipart { name: place.1.clone(), id: *id },
+            &Multipart {
+                name: place.1.clone(),
+                id: *id,
+            },
         );
-        let upload = StoredMultipart { place, made_at, attributes, bytes: 0, due_ms: 0, ended: false };
+        let upload = StoredMultipart {
+            place,
+            made_at,
+            attributes,
+            bytes: 0,
+            due_ms: 0,
+            ended: false,
+        };
         self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
         Ok(Response::Done)
     }
@@ -77,7 +107,12 @@ impl Context<'_> {
         (bucket, name): &Place,
         id: &UploadId,
     ) -> Result<StoredMultipart, Refusal> {
-        Ok(StoredMultipart::if_open(self.txn.get(&keys::multipart(id))?, &self.bucket(bucket)?, name, id)?)
+        Ok(StoredMultipart::if_open(
+            self.txn.get(&keys::multipart(id))?,
+            &self.bucket(bucket)?,
+            name,
+            id,
+        )?)
     }
 
     /// Checks that an upload accepts a part that adds `bytes` to its bucket.
@@ -92,11 +127,20 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         self.open_multipart(place, id)?;
-        let (bucket, replaced) =
-            (self.bucket(&place.0)?, self.txn.get::<Part>(&keys::multipart_part(id, number))?);
-        let wanted =
-            bucket.all_bytes().saturating_add(bytes).saturating_sub(replaced.map_or(0, |part| part.size));
-        Ok(check_quota(&place.0, "bytes", wanted, bucket.rules.max_bytes)?)
+        let (bucket, replaced) = (
+            self.bucket(&place.0)?,
+            self.txn.get::<Part>(&keys::multipart_part(id, number))?,
+        );
+        let wanted = bucket
+            .all_bytes()
+            .saturating_add(bytes)
+            .saturating_sub(replaced.map_or(0, |part| part.size));
+        Ok(check_quota(
+            &place.0,
+            "bytes",
+            wanted,
+            bucket.rules.max_bytes,
+        )?)
     }
 
     /// Makes a file a part. The caller must have called [`Context::check_part`] first.
@@ -107,7 +151,10 @@ impl Context<'_> {
         file: &FileCommit,
         attributes: Attributes,
     ) -> Result<(), Refusal> {
-        let (mut upload, key) = (self.open_multipart(place, id)?, keys::multipart_part(id, number));
+        let (mut upload, key) = (
+            self.open_multipart(place, id)?,
+            keys::multipart_part(id, number),
+        );
         let mut bytes = upload.bytes + file.size;
         self.change_references(&file.id, 1)?;
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
@@ -116,8 +163,16 @@ impl Context<'_> {
             self.index_reference((&place.0, &key), &replaced.file, false)?;
         }
         self.index_reference((&place.0, &key), &file.id, true)?;
-        self.txn
-            .put(key, &Part { number, file: file.id, size: file.size, modified_ms: self.now_ms, attributes });
+        self.txn.put(
+            key,
+            &Part {
+                number,
+                file: file.id,
+                size: file.size,
+                modified_ms: self.now_ms,
+                attributes,
+            },
+        );
         self.charge_multipart(&mut upload, bytes)?;
         self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
         Ok(())
@@ -125,16 +180,29 @@ impl Context<'_> {
 
     /// Ends an upload if it has not ended, and releases some of its parts.
     pub(crate) fn end_multipart(&mut self, id: &UploadId) -> Result<(), Refusal> {
-        let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart(id))? else { return Ok(()) };
-        self.txn.remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
+        let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart(id))? else {
+            return Ok(());
+        };
+        self.txn
+            .remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
         self.charge_multipart(&mut upload, 0)?;
-        let (parts, bucket) =
-            (self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?, upload.place.0.clone());
+        let (parts, bucket) = (
+            self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?,
+            upload.place.0.clone(),
+        );
         if parts.len() < PARTS_PER_STEP {
-            self.txn.remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
+            self.txn
+                .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
             self.txn.remove(keys::multipart(id));
         } else {
-            self.schedule_multipart(id, StoredMultipart { ended: true, ..upload }, 0);
+            self.schedule_multipart(
+                id,
+                StoredMultipart {
+                    ended: true,
+                    ..upload
+                },
+                0,
+            );
         }
         for key in parts {
             if let Some(part) = self.txn.get::<Part>(&key)? {
@@ -147,9 +215,17 @@ impl Context<'_> {
     }
 
     /// Sets the bytes that an upload charges to its bucket, unless that bucket has been removed.
-    fn charge_multipart(&mut self, upload: &mut StoredMultipart, bytes: u64) -> Result<(), Refusal> {
+    fn charge_multipart(
+        &mut self,
+        upload: &mut StoredMultipart,
+        bytes: u64,
+    ) -> Result<(), Refusal> {
         let key = keys::bucket(&upload.place.0);
-        if let Some(mut bucket) = self.txn.get::<Bucket>(&key)?.filter(|b| b.made_at == upload.made_at) {
+        if let Some(mut bucket) = self
+            .txn
+            .get::<Bucket>(&key)?
+            .filter(|b| b.made_at == upload.made_at)
+        {
             bucket.staged_bytes = (bucket.staged_bytes + bytes).saturating_sub(upload.bytes);
             self.txn.put(key, &bucket);
         }
@@ -159,9 +235,11 @@ impl Context<'_> {
 
     /// Stores an upload, and makes it due after `delay_ms`.
     fn schedule_multipart(&mut self, id: &UploadId, mut upload: StoredMultipart, delay_ms: u64) {
-        self.txn.remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
+        self.txn
+            .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
         upload.due_ms = self.now_ms.saturating_add(delay_ms);
-        self.txn.put(keys::due(upload.due_ms, &Due::Multipart(*id)), &());
+        self.txn
+            .put(keys::due(upload.due_ms, &Due::Multipart(*id)), &());
         self.txn.put(keys::multipart(id), &upload);
     }
 }

@@ -34,14 +34,24 @@ pub(crate) enum Fate {
 impl Context<'_> {
     pub(crate) fn change_name(&mut self, command: NameCommand) -> Outcome {
         match command {
-            NameCommand::Remove { bucket, name, condition, purge } => {
-                self.remove_name(&bucket, &name, condition, purge).map(|_| Response::Done)
-            }
-            NameCommand::Restore { bucket, name, version } => self.restore_name(&bucket, &name, version),
+            NameCommand::Remove {
+                bucket,
+                name,
+                condition,
+                purge,
+            } => self
+                .remove_name(&bucket, &name, condition, purge)
+                .map(|_| Response::Done),
+            NameCommand::Restore {
+                bucket,
+                name,
+                version,
+            } => self.restore_name(&bucket, &name, version),
             NameCommand::Unpin { file, purge } => self.unpin(&file, purge),
-            NameCommand::Version(version, change) => {
-                Ok(Response::Version(None, self.change_version(&version, change)?))
-            }
+            NameCommand::Version(version, change) => Ok(Response::Version(
+                None,
+                self.change_version(&version, change)?,
+            )),
             NameCommand::Repin(file) => self.repin(&file),
             NameCommand::Purge { bucket, versions } => self.purge(&bucket, &versions),
             NameCommand::Import { file, reference } => self.import(file, reference),
@@ -75,8 +85,12 @@ impl Context<'_> {
         let is_plain = self.txn.versioning(bucket)? == Versioning::Off;
         let same = before.filter(|o| is_plain && o.file == *file);
         let (same_objects, same_bytes) = same.map_or((0, 0), |o| (1, o.size));
-        let objects = (record.objects + record.trash + 1).saturating_sub(same_objects + counted_objects);
-        let bytes = record.all_bytes().saturating_add(size).saturating_sub(same_bytes + counted_bytes);
+        let objects =
+            (record.objects + record.trash + 1).saturating_sub(same_objects + counted_objects);
+        let bytes = record
+            .all_bytes()
+            .saturating_add(size)
+            .saturating_sub(same_bytes + counted_bytes);
         check_quota(bucket, "objects", objects, record.rules.max_objects)?;
         Ok(check_quota(bucket, "bytes", bytes, record.rules.max_bytes)?)
     }
@@ -88,18 +102,33 @@ impl Context<'_> {
         attributes: &Attributes,
     ) -> Result<(), Refusal> {
         let key = keys::object(bucket, name);
-        let Some(object) = self.txn.get::<ObjectRecord>(&key)? else { return Ok(()) };
-        if self.txn.get::<Attributes>(&keys::attributes(&key))?.as_ref() != Some(attributes) {
+        let Some(object) = self.txn.get::<ObjectRecord>(&key)? else {
+            return Ok(());
+        };
+        if self
+            .txn
+            .get::<Attributes>(&keys::attributes(&key))?
+            .as_ref()
+            != Some(attributes)
+        {
             check_retention(&self.bucket(bucket)?, name, &object, self.now_ms)?;
         }
         Ok(())
     }
 
     /// Moves the attributes, labels and parts of the object or version under the key `from`, or deletes them.
-    pub(crate) fn move_attributes(&mut self, from: &[u8], to: Option<&[u8]>) -> Result<(), Refusal> {
-        self.txn.rename::<Attributes>(keys::attributes(from), to.map(keys::attributes))?;
-        self.txn.rename::<Labels>(keys::labels(from), to.map(keys::labels))?;
-        Ok(self.txn.rename::<Vec<u8>>(keys::layout(from), to.map(keys::layout))?)
+    pub(crate) fn move_attributes(
+        &mut self,
+        from: &[u8],
+        to: Option<&[u8]>,
+    ) -> Result<(), Refusal> {
+        self.txn
+            .rename::<Attributes>(keys::attributes(from), to.map(keys::attributes))?;
+        self.txn
+            .rename::<Labels>(keys::labels(from), to.map(keys::labels))?;
+        Ok(self
+            .txn
+            .rename::<Vec<u8>>(keys::layout(from), to.map(keys::layout))?)
     }
 
     /// Gives the object under `to` the attributes, tags and parts of the version under `from`.
@@ -107,7 +136,10 @@ impl Context<'_> {
         if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes(from))? {
             self.txn.put(keys::attributes(to), &attributes);
         }
-        let labels = Labels { tags: self.txn.labels(from)?.tags, ..self.txn.labels(to)? };
+        let labels = Labels {
+            tags: self.txn.labels(from)?.tags,
+            ..self.txn.labels(to)?
+        };
         self.txn.set(keys::labels(to), &labels)?;
         let parts: Vec<u8> = self.txn.get(&keys::layout(from))?.unwrap_or_default();
         Ok(self.txn.set(keys::layout(to), &parts)?)
@@ -123,7 +155,11 @@ impl Context<'_> {
         shared: u64,
     ) -> Result<(), Refusal> {
         let key = keys::object(bucket, name);
-        let object = ObjectRecord { file, size, modified_ms: self.now_ms };
+        let object = ObjectRecord {
+            file,
+            size,
+            modified_ms: self.now_ms,
+        };
         let mut is_same = false;
         if let Some(old) = self.txn.get::<ObjectRecord>(&key)? {
             let fate = self.fate_of_replaced(bucket, name, shared)?;
@@ -143,10 +179,19 @@ impl Context<'_> {
         Ok(())
     }
 
-    fn fate_of_replaced(&self, bucket: &BucketName, name: &ObjectName, shared: u64) -> Result<Fate, Refusal> {
+    fn fate_of_replaced(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        shared: u64,
+    ) -> Result<Fate, Refusal> {
         let is_kept = self.txn.versioning(bucket)?.is_enabled()
             || self.txn.labels(&keys::object(bucket, name))?.id != VersionId::Null;
-        Ok(if is_kept { Fate::Kept } else { Fate::Removed { shared } })
+        Ok(if is_kept {
+            Fate::Kept
+        } else {
+            Fate::Removed { shared }
+        })
     }
 
     /// Stores the current object of a name that has none.
@@ -192,8 +237,18 @@ impl Context<'_> {
             } else {
                 self.now_ms.saturating_add(record.rules.undelete_ms)
             };
-            let removed = TrashRecord { object, removed_ms: self.now_ms, due_ms };
-            heir = Some(self.add_version(&mut record, name, self.txn.labels(&key)?.id, &removed, fate)?);
+            let removed = TrashRecord {
+                object,
+                removed_ms: self.now_ms,
+                due_ms,
+            };
+            heir = Some(self.add_version(
+                &mut record,
+                name,
+                self.txn.labels(&key)?.id,
+                &removed,
+                fate,
+            )?);
         }
         self.txn.put(keys::bucket(bucket), &record);
         self.move_attributes(&key, heir.as_deref())
@@ -210,7 +265,11 @@ impl Context<'_> {
         let current = self.version(&VersionRef::latest(bucket, name))?;
         check_condition(bucket, name, Some(&current.record), condition)?;
         self.check_replaced_entry(bucket, name)?;
-        let fate = if purge { Fate::Purged } else { self.fate_of_replaced(bucket, name, 0)? };
+        let fate = if purge {
+            Fate::Purged
+        } else {
+            self.fate_of_replaced(bucket, name, 0)?
+        };
         match fate {
             Fate::Kept => check_retention(&record, name, &current.record, self.now_ms)?,
             _ => current.check_unlocked(&record, name, self.now_ms, false)?,
@@ -234,11 +293,17 @@ impl Context<'_> {
     ) -> Result<Vec<u8>, Refusal> {
         let mut number = match id {
             VersionId::Number(number) => number,
-            VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => self.index << 16,
+            VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => {
+                self.index << 16
+            }
             VersionId::Null => self.next_version()?,
         };
         // One entry may remove several versions of the same name, and each needs its own number.
-        while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, number))?.is_some() {
+        while self
+            .txn
+            .get::<TrashRecord>(&keys::trash(&bucket.name, name, number))?
+            .is_some()
+        {
             number += 1;
         }
         let key = keys::trash(&bucket.name, name, number);
@@ -250,18 +315,41 @@ impl Context<'_> {
         if let Fate::Removed { shared } = fate {
             lower(&mut bucket.trash_bytes, shared);
             self.txn.set(keys::shared_bytes(&key), &shared)?;
-            self.txn
-                .put(keys::due(record.due_ms, &Due::Trash(bucket.name.clone(), name.clone(), number)), &());
+            self.txn.put(
+                keys::due(
+                    record.due_ms,
+                    &Due::Trash(bucket.name.clone(), name.clone(), number),
+                ),
+                &(),
+            );
         } else {
-            self.list_entry(&bucket.name, name, HistoryEntry { number, id, marker_ms: None }, true)?;
+            self.list_entry(
+                &bucket.name,
+                name,
+                HistoryEntry {
+                    number,
+                    id,
+                    marker_ms: None,
+                },
+                true,
+            )?;
         }
         Ok(key)
     }
 
     /// Makes a removed version the current object. A version of the history also stays there.
-    fn restore_name(&mut self, bucket: &BucketName, name: &ObjectName, version: Option<u64>) -> Outcome {
+    fn restore_name(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        version: Option<u64>,
+    ) -> Outcome {
         self.bucket(bucket)?;
-        if self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?.is_some() {
+        if self
+            .txn
+            .get::<ObjectRecord>(&keys::object(bucket, name))?
+            .is_some()
+        {
             let reason = format!("object {bucket}/{name} already exists; remove it first");
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason).into());
         }
@@ -278,45 +366,77 @@ impl Context<'_> {
         let place = (bucket.clone(), name.clone());
         let file = (&trash.object.file, trash.object.size);
         let charged = trash.object.size - self.shared_bytes(&keys::trash(bucket, name, version))?;
-        let is_kept = self.txn.history_entry(bucket, name, VersionId::Number(version))?.is_some();
-        self.check_set_name(&place, Condition::Absent, file, if is_kept { (0, 0) } else { (1, charged) })?;
+        let is_kept = self
+            .txn
+            .history_entry(bucket, name, VersionId::Number(version))?
+            .is_some();
+        self.check_set_name(
+            &place,
+            Condition::Absent,
+            file,
+            if is_kept { (0, 0) } else { (1, charged) },
+        )?;
         // Add the new reference before dropping the old one, so that the file is not released in between.
         self.point(&place, trash.object.file, trash.object.size, 0)?;
-        self.copy_attributes(&keys::trash(bucket, name, version), &keys::object(bucket, name))?;
+        self.copy_attributes(
+            &keys::trash(bucket, name, version),
+            &keys::object(bucket, name),
+        )?;
         if !is_kept {
             self.drop_version(bucket, name, version)?;
         }
         Ok(Response::Done)
     }
 
-    fn newest_version(&self, bucket: &BucketName, name: &ObjectName) -> Result<Option<u64>, Refusal> {
+    fn newest_version(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<Option<u64>, Refusal> {
         let mut prefix = keys::trash(bucket, name, 0);
         prefix.truncate(prefix.len() - 8);
-        if let Some(kept) =
-            self.txn.history(bucket, name, MAX_PURGE)?.iter().find(|entry| entry.marker_ms.is_none())
+        if let Some(kept) = self
+            .txn
+            .history(bucket, name, MAX_PURGE)?
+            .iter()
+            .find(|entry| entry.marker_ms.is_none())
         {
             // A version with a higher number may have been deleted before this one.
             let mut newest = None;
-            for key in
-                self.txn.first_after(&prefix, Some(&keys::trash(bucket, name, kept.number - 1)), MAX_PURGE)?
-            {
-                let removed_ms = self.txn.get::<TrashRecord>(&key)?.map(|record| record.removed_ms);
-                newest = newest.max(removed_ms.zip(keys::parse_trash(&key).map(|(.., number)| number)));
+            for key in self.txn.first_after(
+                &prefix,
+                Some(&keys::trash(bucket, name, kept.number - 1)),
+                MAX_PURGE,
+            )? {
+                let removed_ms = self
+                    .txn
+                    .get::<TrashRecord>(&key)?
+                    .map(|record| record.removed_ms);
+                newest =
+                    newest.max(removed_ms.zip(keys::parse_trash(&key).map(|(.., number)| number)));
             }
             return Ok(newest.map(|(_, number)| number));
         }
         let newest = self.txn.last_under(&prefix)?;
-        Ok(newest.and_then(|key| keys::parse_trash(&key)).map(|(_, _, version)| version))
+        Ok(newest
+            .and_then(|key| keys::parse_trash(&key))
+            .map(|(_, _, version)| version))
     }
 
     fn purge(&mut self, bucket: &BucketName, versions: &[(ObjectName, u64)]) -> Outcome {
         if versions.len() > MAX_PURGE {
-            let reason = format!("{} versions exceed the limit of {MAX_PURGE}", versions.len());
+            let reason = format!(
+                "{} versions exceed the limit of {MAX_PURGE}",
+                versions.len()
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         self.bucket(bucket)?;
         for (name, version) in versions {
-            if let Some(entry) = self.txn.history_entry(bucket, name, VersionId::Number(*version))? {
+            if let Some(entry) =
+                self.txn
+                    .history_entry(bucket, name, VersionId::Number(*version))?
+            {
                 self.check_entry_unlocked(bucket, name, entry)?;
             }
         }
@@ -334,8 +454,13 @@ impl Context<'_> {
         version: u64,
     ) -> Result<(), Refusal> {
         let key = keys::trash(bucket, name, version);
-        let Some(trash) = self.txn.get::<TrashRecord>(&key)? else { return Ok(()) };
-        if let Some(entry) = self.txn.history_entry(bucket, name, VersionId::Number(version))? {
+        let Some(trash) = self.txn.get::<TrashRecord>(&key)? else {
+            return Ok(());
+        };
+        if let Some(entry) = self
+            .txn
+            .history_entry(bucket, name, VersionId::Number(version))?
+        {
             self.list_entry(bucket, name, entry, false)?;
         }
         self.move_attributes(&key, None)?;
@@ -345,7 +470,10 @@ impl Context<'_> {
         }
         self.index_reference((bucket, &key), &trash.object.file, false)?;
         self.txn.remove(key);
-        self.txn.remove(keys::due(trash.due_ms, &Due::Trash(bucket.clone(), name.clone(), version)));
+        self.txn.remove(keys::due(
+            trash.due_ms,
+            &Due::Trash(bucket.clone(), name.clone(), version),
+        ));
         if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket(bucket))? {
             lower(&mut record.trash, 1);
             lower(&mut record.trash_bytes, trash.object.size - shared);
@@ -405,7 +533,10 @@ impl Context<'_> {
     pub(crate) fn file(&self, id: &FileId) -> Result<(StoredFile, Vec<u8>), Refusal> {
         let key = keys::file(id);
         let stored: Option<StoredFile> = self.txn.get(&key)?;
-        Ok((stored.ok_or_else(|| RpcError::not_found(format!("file {id}")))?, key))
+        Ok((
+            stored.ok_or_else(|| RpcError::not_found(format!("file {id}")))?,
+            key,
+        ))
     }
 }
 

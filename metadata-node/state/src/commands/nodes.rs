@@ -11,7 +11,9 @@ use wmall_proto::status::CloneStatus;
 use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{Address, DiskId, ErrorCode, NodeName, Role, RpcError};
 
-use crate::commands::admission::{TypicalWeights, check_disks, configured_zone, of_node, zone_changes_rows};
+use crate::commands::admission::{
+    TypicalWeights, check_disks, configured_zone, of_node, zone_changes_rows,
+};
 use crate::context::{Context, Outcome};
 use crate::recent::ChangedPart;
 use crate::starts::{CloneSeen, NO_PROCESS, NodeStarts};
@@ -36,13 +38,27 @@ impl Context<'_> {
     ) -> Outcome {
         check_disks(&registration, &self.derived.topology)?;
         self.check_release(&registration)?;
-        let runs =
-            self.derived.starts.get(&registration.node).map(|s| s.process).filter(|p| *p != NO_PROCESS);
+        let runs = self
+            .derived
+            .starts
+            .get(&registration.node)
+            .map(|s| s.process)
+            .filter(|p| *p != NO_PROCESS);
         if runs != replaces {
-            let reason = format!("another process registered as node {} at the same time", registration.node);
+            let reason = format!(
+                "another process registered as node {} at the same time",
+                registration.node
+            );
             return Err(RpcError::new(ErrorCode::Busy, reason).into());
         }
-        let Registration { node, zone, address, process, release, disks } = registration;
+        let Registration {
+            node,
+            zone,
+            address,
+            process,
+            release,
+            disks,
+        } = registration;
         self.record_holder(Role::Data, &node)?;
         let topology = &self.derived.topology;
         let before = topology.nodes.get(&node);
@@ -50,23 +66,42 @@ impl Context<'_> {
         let counts = before.map_or_else(|| zone.clone(), |before| before.zone.clone());
         // If the node's zone would give it a slot of every placement group, it starts with no weight.
         let has_weight = of_node(topology, &node).any(|d| d.weight > 0);
-        let waits = self.derived.starts.get(&node).is_some_and(|known| known.waits)
+        let waits = self
+            .derived
+            .starts
+            .get(&node)
+            .is_some_and(|known| known.waits)
             || (!has_weight && zone_changes_rows(&node, &counts, topology));
         let waiting_zone = (zone != counts).then_some(zone);
-        let info = NodeInfo { name: node.clone(), zone: counts, address, waiting_zone, maintenance_until_ms };
+        let info = NodeInfo {
+            name: node.clone(),
+            zone: counts,
+            address,
+            waiting_zone,
+            maintenance_until_ms,
+        };
         if self.derived.topology.nodes.get(&node) != Some(&info) {
             self.txn.put(keys::node(node.as_str()), &info);
-            self.change_topology(ChangedPart::Rest).nodes.insert(node.clone(), info);
+            self.change_topology(ChangedPart::Rest)
+                .nodes
+                .insert(node.clone(), info);
         }
         let known = self.derived.starts.get(&node).cloned().unwrap_or_default();
-        let mut now = NodeStarts { process, release: Some(release), ..known.clone() };
+        let mut now = NodeStarts {
+            process,
+            release: Some(release),
+            ..known.clone()
+        };
         let mut registered = Vec::with_capacity(disks.len());
         for disk in disks {
             let (id, new_life) = self.register_disk(&node, &disk, waits);
             let mut starts = disk.starts;
             let is_copy = known.is_copy(id, &process, starts) || older.contains(&id);
             if !new_life && is_copy {
-                starts = known.disks.get(&id).map_or(starts, |known| starts.max(known.saturating_add(1)));
+                starts = known
+                    .disks
+                    .get(&id)
+                    .map_or(starts, |known| starts.max(known.saturating_add(1)));
                 self.handle_copied_disk(id);
             }
             now.disks.insert(id, starts);
@@ -86,10 +121,17 @@ impl Context<'_> {
     }
 
     /// Adds or updates a disk in the cluster map. Returns its ID, and whether its incarnation changed.
-    fn register_disk(&mut self, node: &NodeName, disk: &DiskRegistration, waits: bool) -> (DiskId, bool) {
+    fn register_disk(
+        &mut self,
+        node: &NodeName,
+        disk: &DiskRegistration,
+        waits: bool,
+    ) -> (DiskId, bool) {
         let known = disk_named(&self.derived.topology, node, disk.name.as_str()).cloned();
         let id = known.as_ref().map_or_else(|| self.next_disk(), |d| d.id);
-        let new_life = known.as_ref().is_some_and(|d| d.incarnation != disk.incarnation);
+        let new_life = known
+            .as_ref()
+            .is_some_and(|d| d.incarnation != disk.incarnation);
         let (weight, weight_waits) = self.admit_disk(node, disk, known.as_ref(), waits);
         let info = DiskInfo {
             id,
@@ -105,13 +147,18 @@ impl Context<'_> {
             drain_paused: known.as_ref().is_some_and(|d| d.drain_paused),
             successor: known.as_ref().and_then(|d| d.successor),
             // Wiping a disk ends its quarantine, since the suspect data is gone.
-            quarantined_ms: known.as_ref().filter(|_| !new_life).and_then(|d| d.quarantined_ms),
+            quarantined_ms: known
+                .as_ref()
+                .filter(|_| !new_life)
+                .and_then(|d| d.quarantined_ms),
             // The leader clears this when it sees the disk in a heartbeat.
             down_since_ms: known.as_ref().and_then(|d| d.down_since_ms),
         };
         if known.as_ref() != Some(&info) {
             self.txn.put(keys::disk(id), &info);
-            self.change_topology(ChangedPart::Rest).disks.insert(id, info);
+            self.change_topology(ChangedPart::Rest)
+                .disks
+                .insert(id, info);
         }
         if new_life {
             self.mark_all_dirty(id);
@@ -149,12 +196,21 @@ impl Context<'_> {
 
     /// Records a duplicate process of a known node, to be shown in the status.
     pub(crate) fn record_clone(&mut self, node: NodeName, address: Option<Address>) -> Outcome {
-        let runs_at = self.derived.topology.nodes.get(&node).map(|known| known.address.clone());
+        let runs_at = self
+            .derived
+            .topology
+            .nodes
+            .get(&node)
+            .map(|known| known.address.clone());
         let starts = self.derived.starts.get(&node).cloned();
         if let Some((known, runs_at)) = starts.zip(runs_at)
             && known.should_record_clone(address.as_ref(), self.now_ms)
         {
-            let clone = Some(CloneSeen { at_ms: self.now_ms, address, runs_at });
+            let clone = Some(CloneSeen {
+                at_ms: self.now_ms,
+                address,
+                runs_at,
+            });
             let starts = NodeStarts { clone, ..known };
             self.txn.put(keys::starts(&node), &starts);
             self.derived.starts.insert(node, starts);
@@ -165,7 +221,10 @@ impl Context<'_> {
     /// Requires operator approval for every weight that this node requests from now on.
     pub(crate) fn wait_for_layout(&mut self, node: &NodeName) {
         let known = self.derived.starts.get(node).cloned().unwrap_or_default();
-        let waits = NodeStarts { waits: true, ..known };
+        let waits = NodeStarts {
+            waits: true,
+            ..known
+        };
         self.txn.put(keys::starts(node), &waits);
         self.derived.starts.insert(node.clone(), waits);
     }
@@ -177,7 +236,10 @@ impl Context<'_> {
 }
 
 fn disk_named<'a>(topology: &'a Topology, node: &NodeName, name: &str) -> Option<&'a DiskInfo> {
-    topology.disks.values().find(|d| d.node == *node && d.name == name)
+    topology
+        .disks
+        .values()
+        .find(|d| d.node == *node && d.name == name)
 }
 
 impl NodeStarts {
@@ -186,7 +248,11 @@ impl NodeStarts {
     fn should_record_clone(&self, address: Option<&Address>, now_ms: u64) -> bool {
         self.clone.as_ref().is_none_or(|seen| {
             let same = seen.address.as_ref() == address;
-            let pause = if same { CLONE_RECORD_MS } else { OTHER_CLONE_RECORD_MS };
+            let pause = if same {
+                CLONE_RECORD_MS
+            } else {
+                OTHER_CLONE_RECORD_MS
+            };
             seen.at_ms.saturating_add(pause) <= now_ms
         })
     }
@@ -196,7 +262,11 @@ impl State {
     /// Returns the ID of the process registered under a node's name, or `None` if the node has to register
     /// again.
     pub fn process_of(&self, node: &NodeName) -> Option<[u8; 16]> {
-        self.read().starts.get(node).map(|starts| starts.process).filter(|process| *process != NO_PROCESS)
+        self.read()
+            .starts
+            .get(node)
+            .map(|starts| starts.process)
+            .filter(|process| *process != NO_PROCESS)
     }
 
     /// Returns the duplicate processes recorded in the last `CLONE_SHOWN_MS` milliseconds.
@@ -204,8 +274,17 @@ impl State {
         let derived = self.read();
         let of = |(name, starts): (&NodeName, &NodeStarts)| {
             let shown = |seen: &CloneSeen| seen.at_ms.saturating_add(CLONE_SHOWN_MS) > now_ms;
-            let CloneSeen { at_ms, address, runs_at } = starts.clone.clone().filter(shown)?;
-            Some(CloneStatus { name: name.clone(), address: runs_at, refused: address, seen_ms: at_ms })
+            let CloneSeen {
+                at_ms,
+                address,
+                runs_at,
+            } = starts.clone.clone().filter(shown)?;
+            Some(CloneStatus {
+                name: name.clone(),
+                address: runs_at,
+                refused: address,
+                seen_ms: at_ms,
+            })
         };
         derived.starts.iter().filter_map(of).collect()
     }
@@ -213,17 +292,23 @@ impl State {
     /// Returns whether a duplicate process of this node should be recorded. Repeated reports are
     /// rate-limited.
     pub fn is_news(&self, node: &NodeName, address: Option<&Address>, now_ms: u64) -> bool {
-        self.read().starts.get(node).is_some_and(|starts| starts.should_record_clone(address, now_ms))
+        self.read()
+            .starts
+            .get(node)
+            .is_some_and(|starts| starts.should_record_clone(address, now_ms))
     }
 
     /// Returns whether every known disk in a registration has a higher start count than the recorded one.
     pub fn starts_after(&self, registration: &Registration) -> bool {
         let derived = self.read();
-        let Some(known) = derived.starts.get(&registration.node) else { return true };
+        let Some(known) = derived.starts.get(&registration.node) else {
+            return true;
+        };
         registration.disks.iter().all(|disk| {
             let info = disk_named(&derived.topology, &registration.node, disk.name.as_str());
             let info = info.filter(|info| info.incarnation == disk.incarnation);
-            info.and_then(|info| known.disks.get(&info.id)).is_none_or(|starts| disk.starts > *starts)
+            info.and_then(|info| known.disks.get(&info.id))
+                .is_none_or(|starts| disk.starts > *starts)
         })
     }
 
@@ -247,7 +332,10 @@ impl State {
                 && known.incarnation == disk.incarnation
                 && known.public_key == disk.public_key
                 && starts.disks.get(&known.id) == Some(&disk.starts);
-            equal.then_some(RegisteredDisk { id: known.id, starts: disk.starts })
+            equal.then_some(RegisteredDisk {
+                id: known.id,
+                starts: disk.starts,
+            })
         };
         registration.disks.iter().map(same).collect()
     }

@@ -45,9 +45,19 @@ impl Context<'_> {
         match operate {
             Operate::StartJob { based_on, .. } if based_on != self.derived.counters.jobs => {
                 let reason = "another job started while this one was being planned";
-                Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into())
+                Err(RpcError::new(ErrorCode::Busy, reason)
+                    .hint("try again")
+                    .into())
             }
-            Operate::StartJob { kind, what, disks, successor, slots, bytes, .. } => {
+            Operate::StartJob {
+                kind,
+                what,
+                disks,
+                successor,
+                slots,
+                bytes,
+                ..
+            } => {
                 let job = Job {
                     number: self.derived.counters.jobs + 1,
                     kind,
@@ -86,7 +96,12 @@ impl Context<'_> {
     }
 
     fn known_disk(&self, disk: DiskId) -> Result<&DiskInfo, Refusal> {
-        Ok(self.derived.topology.disks.get(&disk).ok_or_else(|| RpcError::not_found(disk))?)
+        Ok(self
+            .derived
+            .topology
+            .disks
+            .get(&disk)
+            .ok_or_else(|| RpcError::not_found(disk))?)
     }
 
     /// Starts a job. Fails if any of its disks is already part of an active job.
@@ -96,7 +111,10 @@ impl Context<'_> {
             if let Some(other) = self.active_job_of(*disk) {
                 let reason = format!("job {} is already active on {}", other.number, other.what);
                 return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                    .hint(format!("inspect it with `wmall job show {}`, or cancel it first", other.number))
+                    .hint(format!(
+                        "inspect it with `wmall job show {}`, or cancel it first",
+                        other.number
+                    ))
                     .into());
             }
         }
@@ -114,7 +132,11 @@ impl Context<'_> {
 
     fn active_job_of(&self, disk: DiskId) -> Option<&Job> {
         let is_about = |job: &&Job| job.disks.contains(&disk) || job.successor == Some(disk);
-        self.derived.jobs.values().filter(|j| !j.state.has_ended()).find(is_about)
+        self.derived
+            .jobs
+            .values()
+            .filter(|j| !j.state.has_ended())
+            .find(is_about)
     }
 
     fn put_job(&mut self, job: Job) {
@@ -124,7 +146,12 @@ impl Context<'_> {
 
     fn forget_old_jobs(&mut self) {
         let surplus = self.derived.jobs.len().saturating_sub(MAX_JOBS);
-        let ended = self.derived.jobs.values().filter(|j| j.state.has_ended()).take(surplus);
+        let ended = self
+            .derived
+            .jobs
+            .values()
+            .filter(|j| j.state.has_ended())
+            .take(surplus);
         let gone: Vec<u64> = ended.map(|j| j.number).collect();
         for number in gone {
             self.txn.remove(keys::job(number));
@@ -138,15 +165,23 @@ impl Context<'_> {
         }
         let within = |job: &&Job| job.disks.iter().all(|d| disks.contains(d));
         let touches = |job: &&Job| job.disks.iter().any(|d| disks.contains(d));
-        let active: Vec<&Job> =
-            self.derived.jobs.values().filter(|j| !j.state.has_ended()).filter(touches).collect();
+        let active: Vec<&Job> = self
+            .derived
+            .jobs
+            .values()
+            .filter(|j| !j.state.has_ended())
+            .filter(touches)
+            .collect();
         if let Some(wider) = active.iter().find(|job| !within(job)) {
             let reason = format!(
                 "job {} is draining all of {}, so it cannot be undone for only some of the disks",
                 wider.number, wider.what
             );
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                .hint(format!("cancel the whole job with `wmall job cancel {}`", wider.number))
+                .hint(format!(
+                    "cancel the whole job with `wmall job cancel {}`",
+                    wider.number
+                ))
                 .into());
         }
         let cancelled: Vec<Job> = active.into_iter().cloned().collect();
@@ -168,7 +203,8 @@ impl Context<'_> {
         if let Some(stored) = self.txn.get(&keys::move_job(number))? {
             return self.change_move(stored, change);
         }
-        let missing = || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
+        let missing =
+            || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
         let mut job = self.derived.jobs.get(&number).ok_or_else(missing)?.clone();
         if change_state(&mut job, change, self.now_ms)? {
             for disk in &job.disks {
@@ -184,13 +220,26 @@ impl Context<'_> {
 
     /// Completes a job whose disks the leader found empty, after checking that they still are.
     fn end_job(&mut self, number: u64) {
-        let Some(job) = self.derived.jobs.get(&number).filter(|j| !j.state.has_ended()).cloned() else {
+        let Some(job) = self
+            .derived
+            .jobs
+            .get(&number)
+            .filter(|j| !j.state.has_ended())
+            .cloned()
+        else {
             return;
         };
-        if job.disks.iter().any(|disk| is_in_use(&self.derived.topology, *disk)) {
+        if job
+            .disks
+            .iter()
+            .any(|disk| is_in_use(&self.derived.topology, *disk))
+        {
             return;
         }
-        self.emit(EventKind::JobDone { job: number, what: job.what.clone() });
+        self.emit(EventKind::JobDone {
+            job: number,
+            what: job.what.clone(),
+        });
         for disk in &job.disks {
             self.change_disk(*disk, |d| (d.drain_paused, d.successor) = (false, None));
         }
@@ -199,10 +248,14 @@ impl Context<'_> {
 
     fn set_maintenance(&mut self, node: &NodeName, until_ms: Option<u64>) -> Outcome {
         let known = self.derived.topology.nodes.get(node);
-        let mut info = known.ok_or_else(|| RpcError::not_found(format!("data node named {node}")))?.clone();
+        let mut info = known
+            .ok_or_else(|| RpcError::not_found(format!("data node named {node}")))?
+            .clone();
         info.maintenance_until_ms = until_ms;
         self.txn.put(keys::node(node.as_str()), &info);
-        self.change_topology(ChangedPart::Rest).nodes.insert(node.clone(), info);
+        self.change_topology(ChangedPart::Rest)
+            .nodes
+            .insert(node.clone(), info);
         Ok(Response::Done)
     }
 
@@ -210,7 +263,8 @@ impl Context<'_> {
         let known = self.known_disk(disk)?;
         let (present, waits) = (known.weight, known.weight_waits);
         if !is_weight(weight) {
-            let reason = format!("weight {weight} is out of range; it must be between 1 and {MAX_WEIGHT}");
+            let reason =
+                format!("weight {weight} is out of range; it must be between 1 and {MAX_WEIGHT}");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
                 .hint("to empty a disk, use `wmall disk drain NODE/DISK`")
                 .into());
@@ -231,18 +285,23 @@ impl Context<'_> {
     fn stage_waiting(&mut self, node: &NodeName) -> Outcome {
         let topology = &self.derived.topology;
         let info = topology.nodes.get(node).ok_or_else(|| {
-            RpcError::not_found(format!("data node named {node}")).hint("`wmall node ls` lists the nodes")
+            RpcError::not_found(format!("data node named {node}"))
+                .hint("`wmall node ls` lists the nodes")
         })?;
         let mut draft = self.derived.draft.clone();
-        let disks: Vec<(DiskId, u32)> =
-            of_node(topology, node).filter(|d| d.weight_waits).map(|d| (d.id, d.configured_weight)).collect();
+        let disks: Vec<(DiskId, u32)> = of_node(topology, node)
+            .filter(|d| d.weight_waits)
+            .map(|d| (d.id, d.configured_weight))
+            .collect();
         if disks.is_empty() && info.waiting_zone.is_none() {
             let reason = format!("node {node} has no pending weight or zone change");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
                 .hint("`wmall layout show` lists the pending changes")
                 .into());
         }
-        draft.weights.retain(|(disk, _)| disks.iter().all(|(waits, _)| waits != disk));
+        draft
+            .weights
+            .retain(|(disk, _)| disks.iter().all(|(waits, _)| waits != disk));
         draft.weights.extend(disks);
         draft.weights.sort_unstable();
         if let Some(zone) = &info.waiting_zone {
@@ -270,7 +329,10 @@ impl Context<'_> {
                 .into());
         }
         if draft.version != version {
-            let reason = format!("the layout draft is at version {}, not {version}", draft.version);
+            let reason = format!(
+                "the layout draft is at version {}, not {version}",
+                draft.version
+            );
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
                 .hint("review it again with `wmall layout show`")
                 .into());
@@ -279,12 +341,20 @@ impl Context<'_> {
             self.change_disk(disk, |d| (d.weight, d.weight_waits) = (weight, false));
         }
         for (node, zone) in draft.zones {
-            let Some(info) = self.derived.topology.nodes.get(&node) else { continue };
+            let Some(info) = self.derived.topology.nodes.get(&node) else {
+                continue;
+            };
             // If the node has requested yet another zone since, that request stays pending.
             let waiting_zone = info.waiting_zone.clone().filter(|waits| *waits != zone);
-            let info = NodeInfo { zone, waiting_zone, ..info.clone() };
+            let info = NodeInfo {
+                zone,
+                waiting_zone,
+                ..info.clone()
+            };
             self.txn.put(keys::node(node.as_str()), &info);
-            self.change_topology(ChangedPart::Rest).nodes.insert(node, info);
+            self.change_topology(ChangedPart::Rest)
+                .nodes
+                .insert(node, info);
         }
         self.put_draft(LayoutDraft::default());
         Ok(Response::Done)
@@ -293,7 +363,10 @@ impl Context<'_> {
     fn mute(&mut self, code: String, until_ms: Option<u64>) -> Outcome {
         match until_ms {
             Some(until_ms) => {
-                let mute = Mute { code: code.clone(), until_ms };
+                let mute = Mute {
+                    code: code.clone(),
+                    until_ms,
+                };
                 self.txn.put(keys::mute(&code), &mute);
                 self.derived.mutes.insert(code, mute);
             }
@@ -314,14 +387,24 @@ impl Context<'_> {
                 "{disk} still holds {} slots, and {} more are still being moved off it",
                 slots.0, slots.1
             );
-            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("drain the disk first").into());
+            return Err(RpcError::new(ErrorCode::Unsafe, reason)
+                .hint("drain the disk first")
+                .into());
         }
         if let Some(job) = self.active_job_of(disk) {
-            let reason = format!("the disk is part of job {}, which has not ended", job.number);
+            let reason = format!(
+                "the disk is part of job {}, which has not ended",
+                job.number
+            );
             return Err(RpcError::new(ErrorCode::Unsafe, reason).into());
         }
-        let groups: Vec<_> =
-            self.derived.tickets.keys().filter(|(d, _)| *d == disk).map(|(_, g)| *g).collect();
+        let groups: Vec<_> = self
+            .derived
+            .tickets
+            .keys()
+            .filter(|(d, _)| *d == disk)
+            .map(|(_, g)| *g)
+            .collect();
         for group in groups {
             self.drop_tickets(group, disk)?;
         }
@@ -349,13 +432,21 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn quarantine(&mut self, disk: DiskId, incarnation: Incarnation, why: String) -> Outcome {
+    pub(crate) fn quarantine(
+        &mut self,
+        disk: DiskId,
+        incarnation: Incarnation,
+        why: String,
+    ) -> Outcome {
         let now = self.now_ms;
         let fresh = |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
         // If this many disks fail, the cause is probably elsewhere, and quarantining more would leave too
         // few.
         let disks = &self.derived.topology.disks;
-        let already = disks.values().filter(|d| d.quarantined_ms.is_some()).count();
+        let already = disks
+            .values()
+            .filter(|d| d.quarantined_ms.is_some())
+            .count();
         if already > 0 && (already + 1) * QUARANTINE_DIVISOR > disks.len() {
             return Ok(Response::Done);
         }
@@ -370,7 +461,12 @@ impl Context<'_> {
 
     pub(crate) fn record_usage(&mut self, sample: UsageSample) -> Outcome {
         // Samples carry the leader's time. Ignore one if that clock has gone back.
-        if self.derived.samples.back().is_some_and(|last| last.at_ms >= sample.at_ms) {
+        if self
+            .derived
+            .samples
+            .back()
+            .is_some_and(|last| last.at_ms >= sample.at_ms)
+        {
             return Ok(Response::Done);
         }
         self.txn.put(keys::usage(sample.at_ms), &sample);
@@ -390,13 +486,23 @@ fn clear_drain_flags(disk: &mut DiskInfo) {
 }
 
 /// Applies an operator's change to a job's state. Returns false if the job is in that state already.
-pub(super) fn change_state(job: &mut Job, change: JobChange, now_ms: u64) -> Result<bool, RpcError> {
+pub(super) fn change_state(
+    job: &mut Job,
+    change: JobChange,
+    now_ms: u64,
+) -> Result<bool, RpcError> {
     match (change, job.state) {
         (_, JobState::Done | JobState::Cancelled) => {
-            let reason = format!("job {} has already ended (state: {})", job.number, job.state.as_str());
+            let reason = format!(
+                "job {} has already ended (state: {})",
+                job.number,
+                job.state.as_str()
+            );
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason));
         }
-        (JobChange::Pause, JobState::Paused) | (JobChange::Resume, JobState::Running) => return Ok(false),
+        (JobChange::Pause, JobState::Paused) | (JobChange::Resume, JobState::Running) => {
+            return Ok(false);
+        }
         (JobChange::Pause, _) => {
             stop_clock(job, now_ms);
             job.state = JobState::Paused;
@@ -426,7 +532,10 @@ fn stop_clock(job: &mut Job, now_ms: u64) {
 pub fn slots_and_sources(topology: &Topology, disk: DiskId) -> (u64, u64) {
     let rows = || topology.pools.values().flat_map(|t| &t.rows);
     let slots = rows().filter(|row| row.slot_of(disk).is_some()).count();
-    let sources = rows().flat_map(|r| r.sources.iter().flatten()).filter(|s| s.disk == disk).count();
+    let sources = rows()
+        .flat_map(|r| r.sources.iter().flatten())
+        .filter(|s| s.disk == disk)
+        .count();
     (slots as u64, sources as u64)
 }
 

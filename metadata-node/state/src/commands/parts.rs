@@ -30,7 +30,14 @@ const STORED_BYTES: u64 = MAX_PIECES_PER_COMMIT as u64 * 32 + 200;
 impl Context<'_> {
     /// Commits a part: validates and references its chunks, and stages its summary under the upload.
     pub(crate) fn commit_part(&mut self, part: PartCommit, chunks: Vec<PromisedChunk>) -> Outcome {
-        let PartCommit { owner, upload, pool, part: number, bucket, ack } = part;
+        let PartCommit {
+            owner,
+            upload,
+            pool,
+            part: number,
+            bucket,
+            ack,
+        } = part;
         let mut staged = sums(number, &chunks)?;
         staged.rows_from = self.derived.counters.rows_from;
         self.check_fence(&upload)?;
@@ -59,16 +66,31 @@ impl Context<'_> {
         self.change_staged(&staged, |staged, bytes| staged.saturating_add(bytes))?;
         self.txn.put(key, &staged);
         self.record_part((upload, pool, number), &place)?;
-        Ok(Response::Committed(CommitOutcome { index: self.index, new_file: false, tickets }))
+        Ok(Response::Committed(CommitOutcome {
+            index: self.index,
+            new_file: false,
+            tickets,
+        }))
     }
 
     /// Checks that a part fits the byte quota of its target bucket. `before` is the part that it replaces, if
     /// any.
-    fn check_staging(&self, staged: &StagedPart, before: Option<&StagedPart>) -> Result<(), Refusal> {
-        let Some((name, _)) = &staged.bucket else { return Ok(()) };
+    fn check_staging(
+        &self,
+        staged: &StagedPart,
+        before: Option<&StagedPart>,
+    ) -> Result<(), Refusal> {
+        let Some((name, _)) = &staged.bucket else {
+            return Ok(());
+        };
         let bucket = self.bucket(name)?;
-        let replaced = before.filter(|b| b.bucket == staged.bucket).map_or(0, StagedPart::bytes);
-        let bytes = bucket.all_bytes().saturating_sub(replaced).saturating_add(staged.bytes());
+        let replaced = before
+            .filter(|b| b.bucket == staged.bucket)
+            .map_or(0, StagedPart::bytes);
+        let bytes = bucket
+            .all_bytes()
+            .saturating_sub(replaced)
+            .saturating_add(staged.bytes());
         Ok(check_quota(name, "bytes", bytes, bucket.rules.max_bytes)?)
     }
 
@@ -79,11 +101,14 @@ impl Context<'_> {
         let mut parts = Vec::new();
         for number in 0..file.parts.min(MAX_PARTS + 1) {
             let stored: Option<StagedPart> =
-                self.txn.get(&keys::upload_part(&file.upload, file.pool, number))?;
-            let missing = || RpcError::not_found(format!("part {number} of upload {}", file.upload));
+                self.txn
+                    .get(&keys::upload_part(&file.upload, file.pool, number))?;
+            let missing =
+                || RpcError::not_found(format!("part {number} of upload {}", file.upload));
             let part = stored.ok_or_else(missing)?;
             if part.bucket.as_ref().map(|(name, _)| name) != bucket {
-                let reason = format!("part {number} was committed for a different bucket than the file");
+                let reason =
+                    format!("part {number} was committed for a different bucket than the file");
                 return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
             }
             if part.chunk_size != file.chunk_size {
@@ -106,12 +131,22 @@ impl Context<'_> {
         })
     }
 
-    fn change_staged(&mut self, part: &StagedPart, change: fn(u64, u64) -> u64) -> Result<(), StoreError> {
-        let Some((name, made_at)) = &part.bucket else { return Ok(()) };
+    fn change_staged(
+        &mut self,
+        part: &StagedPart,
+        change: fn(u64, u64) -> u64,
+    ) -> Result<(), StoreError> {
+        let Some((name, made_at)) = &part.bucket else {
+            return Ok(());
+        };
         let key = keys::bucket(name);
         // The bucket may have been removed and recreated since the part was staged. The part does not count
         // for the new one.
-        if let Some(mut bucket) = self.txn.get::<Bucket>(&key)?.filter(|b| b.made_at == *made_at) {
+        if let Some(mut bucket) = self
+            .txn
+            .get::<Bucket>(&key)?
+            .filter(|b| b.made_at == *made_at)
+        {
             bucket.staged_bytes = change(bucket.staged_bytes, part.bytes());
             self.txn.put(key, &bucket);
         }
@@ -125,7 +160,9 @@ impl Context<'_> {
             if upload.started_ms() >= self.derived.counters.fenced_before_ms {
                 continue;
             }
-            let Some(part) = self.txn.get::<StagedPart>(&key)? else { continue };
+            let Some(part) = self.txn.get::<StagedPart>(&key)? else {
+                continue;
+            };
             self.txn.remove(key);
             self.forget_part(upload, *pool, *number)?;
             self.unstage(&part)?;
@@ -140,8 +177,9 @@ impl Context<'_> {
 fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
     let bad = |reason: String| Err(RpcError::new(ErrorCode::BadRequest, reason));
     if number >= MAX_PARTS {
-        let reason =
-            format!("part number {number} is out of range; an upload can have at most {MAX_PARTS} parts");
+        let reason = format!(
+            "part number {number} is out of range; an upload can have at most {MAX_PARTS} parts"
+        );
         return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("use a larger chunk size"));
     }
     let (block, chunks) = match chunks.split_last() {
@@ -166,5 +204,12 @@ fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
     if ChunkId::of(&Block::Part(ids).encode()) != block.id {
         return bad("the part's manifest block does not match its chunks".into());
     }
-    Ok(StagedPart { list: 0, bucket: None, chunk_size, root, block: block.id, rows_from: 0 })
+    Ok(StagedPart {
+        list: 0,
+        bucket: None,
+        chunk_size,
+        root,
+        block: block.id,
+        rows_from: 0,
+    })
 }

@@ -29,9 +29,15 @@ impl Context<'_> {
         let bucket = self.bucket(&request.bucket)?;
         let pool = check_destination(&self.derived.topology, &bucket, &request.to)?;
         request.objects.check()?;
-        if let Some(other) = self.active_moves()?.find(|other| other.request.bucket == bucket.name) {
+        if let Some(other) = self
+            .active_moves()?
+            .find(|other| other.request.bucket == bucket.name)
+        {
             let number = other.job.number;
-            let reason = format!("job {number} is already moving objects of bucket {}", bucket.name);
+            let reason = format!(
+                "job {number} is already moving objects of bucket {}",
+                bucket.name
+            );
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
                 .hint(format!("wait for it, or run `wmall job cancel {number}`"))
                 .into());
@@ -39,23 +45,36 @@ impl Context<'_> {
         let all = self.txn.values::<MoveJob>(keys::MOVES)?;
         if all.len() >= MAX_MOVES {
             let full = || {
-                RpcError::new(ErrorCode::OutOfBounds, format!("{MAX_MOVES} moves are active"))
-                    .hint("wait for one to end")
+                RpcError::new(
+                    ErrorCode::OutOfBounds,
+                    format!("{MAX_MOVES} moves are active"),
+                )
+                .hint("wait for one to end")
             };
-            let oldest = all.iter().find(|stored| stored.job.state.has_ended()).ok_or_else(full)?;
+            let oldest = all
+                .iter()
+                .find(|stored| stored.job.state.has_ended())
+                .ok_or_else(full)?;
             self.txn.remove(keys::move_job(oldest.job.number));
         }
         self.start_indexing()?;
         if request.objects == Selection::default() && pool != bucket.pool {
-            self.txn.put(keys::previous_pool(&bucket.name), &(bucket.pool, self.now_ms));
-            self.txn.put(keys::bucket(&bucket.name), &Bucket { pool, ..bucket });
+            self.txn.put(
+                keys::previous_pool(&bucket.name),
+                &(bucket.pool, self.now_ms),
+            );
+            self.txn
+                .put(keys::bucket(&bucket.name), &Bucket { pool, ..bucket });
         }
         self.derived.counters.jobs += 1;
         let number = self.derived.counters.jobs;
         let job = Job {
             number,
             kind: JobKind::Move,
-            what: format!("{}/{} to {}", request.bucket, request.objects.prefix, request.to.pool),
+            what: format!(
+                "{}/{} to {}",
+                request.bucket, request.objects.prefix, request.to.pool
+            ),
             disks: Vec::new(),
             successor: None,
             state: JobState::Running,
@@ -66,7 +85,15 @@ impl Context<'_> {
             ran_ms: 0,
             running_since_ms: Some(self.now_ms),
         };
-        self.txn.put(keys::move_job(number), &MoveJob { job, request, moved: 0, cursor: Cursor::default() });
+        self.txn.put(
+            keys::move_job(number),
+            &MoveJob {
+                job,
+                request,
+                moved: 0,
+                cursor: Cursor::default(),
+            },
+        );
         Ok(Response::Job(number))
     }
 
@@ -79,8 +106,10 @@ impl Context<'_> {
     /// Saves a running job's position or, with `None`, completes the job.
     pub(crate) fn advance_move(&mut self, number: u64, cursor: Option<Cursor>) -> Outcome {
         let key = keys::move_job(number);
-        if let Some(mut stored) =
-            self.txn.get::<MoveJob>(&key)?.filter(|stored| stored.job.state == JobState::Running)
+        if let Some(mut stored) = self
+            .txn
+            .get::<MoveJob>(&key)?
+            .filter(|stored| stored.job.state == JobState::Running)
         {
             match cursor {
                 Some(cursor) => stored.cursor = cursor,
@@ -110,12 +139,19 @@ impl Context<'_> {
         } else {
             Vec::new()
         };
-        let space = |pools: &[PoolId]| space_in(&self.derived.topology, pools, stored.record.size) as i64;
+        let space =
+            |pools: &[PoolId]| space_in(&self.derived.topology, pools, stored.record.size) as i64;
         self.count_freed(space(before) + space(&left) - space(&stored.record.pools))?;
         if let Some(key) = job.map(keys::move_job)
             && let Some(job) = self.txn.get::<MoveJob>(&key)?
         {
-            self.txn.put(key, &MoveJob { moved: job.moved + 1, ..job });
+            self.txn.put(
+                key,
+                &MoveJob {
+                    moved: job.moved + 1,
+                    ..job
+                },
+            );
         }
         Ok(self.leave_pools(id, stored, &left)?)
     }
@@ -127,8 +163,11 @@ impl Context<'_> {
         mut stored: StoredFile,
         left: &[PoolId],
     ) -> Result<(), StoreError> {
-        for (list, chunks) in
-            stored.lists.iter().zip(list_lengths(&stored.record)).filter(|_| !left.is_empty())
+        for (list, chunks) in stored
+            .lists
+            .iter()
+            .zip(list_lengths(&stored.record))
+            .filter(|_| !left.is_empty())
         {
             let ids: Vec<ChunkId> = self.txn.get(&keys::list(*list))?.unwrap_or_default();
             let copy = self.store_list(&ids);
@@ -140,7 +179,11 @@ impl Context<'_> {
     }
 
     /// Makes a bucket need a file in its own pool again, because the content was uploaded again.
-    pub(crate) fn forget_placement(&mut self, id: &FileId, bucket: &Bucket) -> Result<(), StoreError> {
+    pub(crate) fn forget_placement(
+        &mut self,
+        id: &FileId,
+        bucket: &Bucket,
+    ) -> Result<(), StoreError> {
         let mut placed = placement(&self.txn, id)?;
         if placed.remove(&bucket.made_at).is_some() {
             self.txn.put(keys::placement(id), &placed);
@@ -150,7 +193,12 @@ impl Context<'_> {
 
     /// Notes freed disk space, so that the forecast does not take it for a trend.
     pub(crate) fn count_freed(&mut self, bytes: i64) -> Result<(), StoreError> {
-        let Some(key) = self.derived.samples.back().map(|sample| keys::freed(sample.at_ms)) else {
+        let Some(key) = self
+            .derived
+            .samples
+            .back()
+            .map(|sample| keys::freed(sample.at_ms))
+        else {
             return Ok(());
         };
         let sum = bytes.saturating_add(self.txn.get(&key)?.unwrap_or(0));

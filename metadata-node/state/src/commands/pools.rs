@@ -32,32 +32,56 @@ impl Context<'_> {
         }
         if topology.version != based_on {
             let reason = "the cluster map changed while the pool's placement was being computed";
-            return Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into());
+            return Err(RpcError::new(ErrorCode::Busy, reason)
+                .hint("try again")
+                .into());
         }
         self.derived.counters.next_pool += 1;
         let id = PoolId(self.derived.counters.next_pool);
-        let pool = Pool { id, name, scheme, pg_bits };
+        let pool = Pool {
+            id,
+            name,
+            scheme,
+            pg_bits,
+        };
         let version = self.derived.counters.rows_from.max(1);
-        let rows: Vec<PgRow> = rows.into_iter().map(|slots| PgRow { version, ..PgRow::new(slots) }).collect();
+        let rows: Vec<PgRow> = rows
+            .into_iter()
+            .map(|slots| PgRow {
+                version,
+                ..PgRow::new(slots)
+            })
+            .collect();
         self.txn.put(keys::pool(id), &pool);
         for (number, row) in rows.iter().enumerate() {
             self.txn.put(keys::row(id, PgId(number as u32)), row);
         }
-        self.change_topology(ChangedPart::All).pools.insert(id, PoolTable { pool, rows });
+        self.change_topology(ChangedPart::All)
+            .pools
+            .insert(id, PoolTable { pool, rows });
         Ok(Response::Done)
     }
 
     pub(crate) fn remove_pool(&mut self, name: &PoolName) -> Outcome {
-        let missing =
-            || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls` lists the pools");
-        let Pool { id, pg_bits, .. } = *self.derived.topology.pool_named(name).ok_or_else(missing)?;
+        let missing = || {
+            RpcError::not_found(format!("pool named {name}"))
+                .hint("`wmall pool ls` lists the pools")
+        };
+        let Pool { id, pg_bits, .. } =
+            *self.derived.topology.pool_named(name).ok_or_else(missing)?;
         let in_use = |by: String, hint: &str| {
-            Err(RpcError::new(ErrorCode::NotEmpty, format!("pool {name} is in use by {by}"))
-                .hint(hint)
-                .into())
+            Err(RpcError::new(
+                ErrorCode::NotEmpty,
+                format!("pool {name} is in use by {by}"),
+            )
+            .hint(hint)
+            .into())
         };
         if self.derived.counters.deletion_held {
-            return in_use("data that the restored metadata may not list".into(), "finish the restore first");
+            return in_use(
+                "data that the restored metadata may not list".into(),
+                "finish the restore first",
+            );
         }
         for bucket in self.txn.values::<Bucket>(keys::BUCKETS)? {
             if bucket.pool == id {
@@ -78,10 +102,22 @@ impl Context<'_> {
                 );
             }
         }
-        if let Some(active) = self.active_moves()?.find(|active| active.request.to.pool == *name) {
-            return in_use(format!("job {}", active.job.number), "cancel it with `wmall job cancel`");
+        if let Some(active) = self
+            .active_moves()?
+            .find(|active| active.request.to.pool == *name)
+        {
+            return in_use(
+                format!("job {}", active.job.number),
+                "cancel it with `wmall job cancel`",
+            );
         }
-        if let chunks @ 1.. = self.derived.counters.pools.get(&id).map_or(0, |pool| pool.chunks) {
+        if let chunks @ 1.. = self
+            .derived
+            .counters
+            .pools
+            .get(&id)
+            .map_or(0, |pool| pool.chunks)
+        {
             return in_use(
                 format!("{chunks} chunks"),
                 "released chunks are deleted after `condemned_grace` (10 minutes by default); if some remain, repeat `wmall bucket move`, and remove files without a name",

@@ -70,17 +70,28 @@ impl FoundPieces<'_> {
     }
 
     fn slots(&self, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
-        let disks = self.holders.get(&(pool, *chunk)).map_or(&[][..], Vec::as_slice);
+        let disks = self
+            .holders
+            .get(&(pool, *chunk))
+            .map_or(&[][..], Vec::as_slice);
         let row = self.map.row_of(pool, chunk).map(|(_, row)| row);
-        disks.iter().filter_map(|disk| row?.slot_of(*disk)).collect()
+        disks
+            .iter()
+            .filter_map(|disk| row?.slot_of(*disk))
+            .collect()
     }
 
     fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Vec<PieceDigest> {
         let scheme = self.map.pools.get(&pool).map(|t| t.pool.scheme);
-        let Some(scheme) = scheme.filter(|s| s.is_striped()) else { return Vec::new() };
+        let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
+            return Vec::new();
+        };
         let mut digests = vec![UNKNOWN_DIGEST; scheme.width()];
         for (slot, digest) in self.shards.get(&(pool, *chunk)).into_iter().flatten() {
-            digests.get_mut(usize::from(*slot)).into_iter().for_each(|d| *d = *digest);
+            digests
+                .get_mut(usize::from(*slot))
+                .into_iter()
+                .for_each(|d| *d = *digest);
         }
         digests
     }
@@ -93,9 +104,15 @@ fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
     let full = full_parts(chunks.len() as u64) as usize;
     let list = |number: usize| {
         let first = number * MAX_CHUNKS_PER_COMMIT;
-        let end = if number < full { first + MAX_CHUNKS_PER_COMMIT } else { chunks.len() };
+        let end = if number < full {
+            first + MAX_CHUNKS_PER_COMMIT
+        } else {
+            chunks.len()
+        };
         let in_list = (first..end).map(|i| (chunks[i], manifest.chunk_length(i)));
-        let block = blocks.get(number).map(|block| (ChunkId::of(block), block.len() as u32));
+        let block = blocks
+            .get(number)
+            .map(|block| (ChunkId::of(block), block.len() as u32));
         in_list.chain(block).unzip()
     };
     (0..=full).map(list).collect()
@@ -106,17 +123,33 @@ impl State {
     /// Clears dirty marks and repair tickets, since the disks are verified again after the restore.
     pub fn adopt_map(&self, map: &Topology) -> Result<(), StoreError> {
         let last = self.read().applied.log_id;
-        let log_id =
-            last.map_or(LogId::new(1, 0, map.version + 1), |last| LogId { index: last.index + 1, ..last });
+        let log_id = last.map_or(LogId::new(1, 0, map.version + 1), |last| LogId {
+            index: last.index + 1,
+            ..last
+        });
         self.amend(log_id.index, |context| {
             let counters = &mut context.derived.counters;
-            counters.next_disk = map.disks.keys().map(|d| d.0).fold(counters.next_disk, Ord::max);
-            counters.next_pool = map.pools.keys().map(|p| p.0).fold(counters.next_pool, Ord::max);
+            counters.next_disk = map
+                .disks
+                .keys()
+                .map(|d| d.0)
+                .fold(counters.next_disk, Ord::max);
+            counters.next_pool = map
+                .pools
+                .keys()
+                .map(|p| p.0)
+                .fold(counters.next_pool, Ord::max);
             // Without a backup the nodes' releases are unknown. An operator raises the level again.
             counters.feature_level = counters.feature_level.max(Release::own().oldest_level);
             counters.tickets.clear();
             context.derived.tickets.clear();
-            for outdated in [keys::NODES, keys::DISKS, keys::TICKETS, keys::JOBS, keys::LAYOUT_DRAFT] {
+            for outdated in [
+                keys::NODES,
+                keys::DISKS,
+                keys::TICKETS,
+                keys::JOBS,
+                keys::LAYOUT_DRAFT,
+            ] {
                 context.remove_under(outdated)?;
             }
             context.txn.put(keys::REBUILT_AT.to_vec(), &log_id.index);
@@ -134,11 +167,17 @@ impl State {
                 context.adopt_revocation(revocation)?;
             }
             // The Raft membership is set up again from scratch.
-            let mut clean = Topology { members: Vec::new(), ..map.clone() };
+            let mut clean = Topology {
+                members: Vec::new(),
+                ..map.clone()
+            };
             for (id, table) in &mut clean.pools {
                 for (number, row) in table.rows.iter_mut().enumerate() {
                     row.dirty_at.iter_mut().for_each(|mark| *mark = None);
-                    row.sources.iter_mut().flatten().for_each(|s| s.vouched = false);
+                    row.sources
+                        .iter_mut()
+                        .flatten()
+                        .for_each(|s| s.vouched = false);
                     context.txn.put(keys::row(*id, PgId(number as u32)), row);
                 }
             }
@@ -157,7 +196,9 @@ impl State {
                 Some((_, Due::Pin(file))) => _ = versions.entry(file).or_default(),
                 Some((_, Due::Trash(bucket, name, version))) => {
                     if let Some(stored) = self.store.get(&keys::trash(&bucket, &name, version))? {
-                        *versions.entry(decode::<TrashRecord>(&stored)?.object.file).or_default() += 1;
+                        *versions
+                            .entry(decode::<TrashRecord>(&stored)?.object.file)
+                            .or_default() += 1;
                     }
                 }
                 _ => {}
@@ -168,19 +209,27 @@ impl State {
         for (id, count) in versions {
             let record = self.file_record(&id)?;
             expiring.extend(
-                record.filter(|record| record.pin != Pin::Held && record.references == count).map(|_| id),
+                record
+                    .filter(|record| record.pin != Pin::Held && record.references == count)
+                    .map(|_| id),
             );
         }
         Ok(expiring)
     }
 
     fn file_record(&self, id: &FileId) -> Result<Option<FileRecord>, StoreError> {
-        self.store.get(&keys::file(id))?.map(|stored| Ok(decode::<StoredFile>(&stored)?.record)).transpose()
+        self.store
+            .get(&keys::file(id))?
+            .map(|stored| Ok(decode::<StoredFile>(&stored)?.record))
+            .transpose()
     }
 
     /// Returns the pools that store a file.
     pub fn pools_of(&self, id: &FileId) -> Result<Vec<PoolId>, StoreError> {
-        Ok(self.file_record(id)?.map(|record| record.pools).unwrap_or_default())
+        Ok(self
+            .file_record(id)?
+            .map(|record| record.pools)
+            .unwrap_or_default())
     }
 
     /// Like [`Self::adopt_files`], for a known file that has moved out of the pools `left`.
@@ -195,7 +244,9 @@ impl State {
     ) -> Result<(), StoreError> {
         let id = file.manifest.id();
         let chunks = [file.manifest.chunks(), &file.manifest.block_ids()].concat();
-        let pin = self.file_record(&id)?.map_or(Pin::Held, |record| record.pin);
+        let pin = self
+            .file_record(&id)?
+            .map_or(Pin::Held, |record| record.pin);
         self.adopt_files(&[file], map, holders, shards)?;
         let index = self.read().index();
         self.amend(index, |context| {
@@ -206,10 +257,16 @@ impl State {
             let first_copy = context.derived.counters.next_list + 1;
             context.leave_pools(&id, stored, left)?;
             // Delete the old chunks now. They have no pieces, and would count as lost.
-            context.release_lists(&Vec::from_iter(first_copy..=context.derived.counters.next_list))?;
-            let old = left
-                .iter()
-                .flat_map(|&pool| chunks.iter().map(move |&chunk| CondemnedChunk { pool, chunk, at: index }));
+            context.release_lists(&Vec::from_iter(
+                first_copy..=context.derived.counters.next_list,
+            ))?;
+            let old = left.iter().flat_map(|&pool| {
+                chunks.iter().map(move |&chunk| CondemnedChunk {
+                    pool,
+                    chunk,
+                    at: index,
+                })
+            });
             context.delete_chunks(&Vec::from_iter(old)).map(drop)
         })
     }
@@ -221,8 +278,12 @@ impl State {
 
     /// Returns whether a file or an upload refers to a chunk.
     pub fn is_referenced(&self, pool: PoolId, chunk: &ChunkId) -> Result<bool, StoreError> {
-        let stored =
-            self.store.get(&keys::chunk(pool, chunk))?.as_deref().map(decode::<ChunkRecord>).transpose()?;
+        let stored = self
+            .store
+            .get(&keys::chunk(pool, chunk))?
+            .as_deref()
+            .map(decode::<ChunkRecord>)
+            .transpose()?;
         Ok(stored.is_some_and(|record| record.references > 0))
     }
 
@@ -236,11 +297,17 @@ impl State {
         shards: &Shards,
     ) -> Result<(), StoreError> {
         let index = self.read().index();
-        let there = FoundPieces { map, holders, shards };
+        let there = FoundPieces {
+            map,
+            holders,
+            shards,
+        };
         self.amend(index, |context| {
             for FoundFile { pool, manifest } in files {
                 let mut lists = lists_of(manifest);
-                let Some((rest, rest_lengths)) = lists.pop() else { continue };
+                let Some((rest, rest_lengths)) = lists.pop() else {
+                    continue;
+                };
                 let mut parts = Vec::with_capacity(lists.len());
                 for (ids, lengths) in lists {
                     for chunk in there.validate_pieces(context, *pool, &ids, &lengths)? {
@@ -285,7 +352,10 @@ impl State {
     /// Looks up a single-chunk file recorded by [`Self::adopt_derived`].
     pub fn derived_file(&self, id: &FileId, first: u64) -> Result<FilePage, QueryError> {
         let missing = || RpcError::not_found(format!("file {id}"));
-        let stored = self.store.get(&keys::derived_file(id))?.ok_or_else(missing)?;
+        let stored = self
+            .store
+            .get(&keys::derived_file(id))?
+            .ok_or_else(missing)?;
         let (pool, chunk): (PoolId, ChunkId) = decode(&stored)?;
         let record: ChunkRecord = self.chunk_record(pool, &chunk)?.ok_or_else(missing)?;
         let manifest = file_of_one_chunk(chunk, record.length).filter(|found| found == id);
@@ -300,7 +370,12 @@ impl State {
             created_ms: 0,
         };
         let chunks = if first == 0 { vec![chunk] } else { Vec::new() };
-        Ok(FilePage { id: *id, record, first, chunks })
+        Ok(FilePage {
+            id: *id,
+            record,
+            first,
+            chunks,
+        })
     }
 
     /// Applies `change` as one atomic batch, bypassing the Raft log.
@@ -335,9 +410,16 @@ impl Context<'_> {
             return Ok(Response::Done);
         }
         let tables = self.derived.topology.pools.values();
-        let newest = tables.flat_map(|table| &table.rows).map(|row| row.version).max().unwrap_or(0);
+        let newest = tables
+            .flat_map(|table| &table.rows)
+            .map(|row| row.version)
+            .max()
+            .unwrap_or(0);
         let rows_from = rows_from.max(newest.saturating_add(1));
-        (self.derived.counters.feed_epoch, self.derived.counters.rows_from) = (epoch, rows_from);
+        (
+            self.derived.counters.feed_epoch,
+            self.derived.counters.rows_from,
+        ) = (epoch, rows_from);
         // Raise the cluster map version too, since certificate revocation compares against it.
         let topology = Arc::make_mut(&mut self.derived.topology);
         topology.version = topology.version.max(rows_from);
@@ -348,7 +430,8 @@ impl Context<'_> {
                 rows.push((keys::row(pool, PgId(number as u32)), row.clone()));
             }
         }
-        rows.iter().for_each(|(key, row)| self.txn.put(key.clone(), row));
+        rows.iter()
+            .for_each(|(key, row)| self.txn.put(key.clone(), row));
         Ok(Response::Done)
     }
 

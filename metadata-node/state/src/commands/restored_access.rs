@@ -15,7 +15,9 @@ use crate::recent::ChangedPart;
 use crate::{State, keys};
 
 fn is_missing(map: &Topology, revocation: &Revocation) -> bool {
-    let found = map.revoked.binary_search_by(|known| known.actor.cmp(&revocation.actor));
+    let found = map
+        .revoked
+        .binary_search_by(|known| known.actor.cmp(&revocation.actor));
     !found.is_ok_and(|at| map.revoked[at].before >= revocation.before)
 }
 
@@ -27,7 +29,11 @@ impl State {
 
     /// Returns whether a restore at this feature level puts anything on hold.
     pub(crate) fn has_access_to_hold(&self, level: u32) -> Result<bool, StoreError> {
-        let has = |prefix| self.store.scan(prefix, None, 1).map(|found| !found.is_empty());
+        let has = |prefix| {
+            self.store
+                .scan(prefix, None, 1)
+                .map(|found| !found.is_empty())
+        };
         Ok(level >= GUARDED_RESTORES
             && (has(keys::ACCESS_KEYS)? || has(keys::PUBLIC)? || has(keys::SHARINGS)?))
     }
@@ -35,7 +41,11 @@ impl State {
     /// Returns those of a data node's revocations that the metadata lacks.
     pub fn missing_revocations(&self, revoked: Vec<Revocation>) -> Vec<Revocation> {
         let map = self.topology();
-        revoked.into_iter().filter(|revocation| is_missing(&map, revocation)).take(MAX_REVOKED).collect()
+        revoked
+            .into_iter()
+            .filter(|revocation| is_missing(&map, revocation))
+            .take(MAX_REVOKED)
+            .collect()
     }
 }
 
@@ -46,19 +56,29 @@ impl Context<'_> {
     }
 
     /// Applies the revocations that a second data node confirms, because a single one may lie.
-    pub(crate) fn merge_revocations(&mut self, node: &NodeName, revoked: &Vec<Revocation>) -> Outcome {
+    pub(crate) fn merge_revocations(
+        &mut self,
+        node: &NodeName,
+        revoked: &Vec<Revocation>,
+    ) -> Outcome {
         if !self.derived.counters.deletion_held {
             return Ok(Response::Done);
         }
         let own = keys::witness(node);
         let mut confirmed = std::collections::BTreeSet::new();
-        for other in self.txn.first_under(keys::WITNESSES, MAX_DISKS)?.iter().filter(|key| **key != own) {
+        for other in self
+            .txn
+            .first_under(keys::WITNESSES, MAX_DISKS)?
+            .iter()
+            .filter(|key| **key != own)
+        {
             let reported: Vec<Revocation> = self.txn.get(other)?.unwrap_or_default();
             confirmed.extend(reported.into_iter().map(|one| (one.actor, one.before)));
         }
         let is_alone = self.derived.topology.nodes.len() < 2;
-        for revocation in
-            revoked.iter().filter(|one| is_alone || confirmed.contains(&(one.actor.clone(), one.before)))
+        for revocation in revoked
+            .iter()
+            .filter(|one| is_alone || confirmed.contains(&(one.actor.clone(), one.before)))
         {
             self.adopt_revocation(revocation)?;
         }
@@ -81,17 +101,27 @@ impl Context<'_> {
             self.remove_keys_of(&actor.name)?;
         }
         self.void_grants()?;
-        self.append_audit_record(None, format!("node revoke {actor}, as the data nodes recorded"), None);
+        self.append_audit_record(
+            None,
+            format!("node revoke {actor}, as the data nodes recorded"),
+            None,
+        );
         let revoked = &mut self.change_topology(ChangedPart::Rest).revoked;
         revoked.retain(|known| known.actor != *actor);
-        revoked.insert(revoked.partition_point(|known| known.actor < *actor), revocation.clone());
+        revoked.insert(
+            revoked.partition_point(|known| known.actor < *actor),
+            revocation.clone(),
+        );
         self.txn.put(keys::revoked(actor), revocation);
         Ok(())
     }
 
     /// Removes every key with this prefix.
     pub(crate) fn remove_under(&mut self, prefix: &[u8]) -> Result<(), StoreError> {
-        self.txn.first_under(prefix, usize::MAX)?.into_iter().for_each(|key| self.txn.remove(key));
+        self.txn
+            .first_under(prefix, usize::MAX)?
+            .into_iter()
+            .for_each(|key| self.txn.remove(key));
         Ok(())
     }
 }

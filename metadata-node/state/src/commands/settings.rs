@@ -10,9 +10,12 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
 
 pub(super) fn blocked(bucket: &BucketName) -> Refusal {
-    RpcError::new(ErrorCode::Locked, format!("bucket {bucket} blocks public access"))
-        .hint("lift the block with S3's DeletePublicAccessBlock")
-        .into()
+    RpcError::new(
+        ErrorCode::Locked,
+        format!("bucket {bucket} blocks public access"),
+    )
+    .hint("lift the block with S3's DeletePublicAccessBlock")
+    .into()
 }
 
 impl Context<'_> {
@@ -21,13 +24,23 @@ impl Context<'_> {
         match setting {
             Setting::Versioning(versioning) => return self.set_versioning(bucket, versioning),
             Setting::Lifecycle(rules) => return self.add_rules(bucket, Vec::new(), rules),
-            Setting::Cors(text) => self.txn.set(keys::document(bucket, Document::Cors), &text)?,
-            Setting::Tags(text) => self.txn.set(keys::document(bucket, Document::Tags), &text)?,
-            Setting::PublicBlock(block) => {
-                self.txn.set(keys::sharing(bucket), &Sharing { block, ..self.sharing(bucket)? })?
-            }
+            Setting::Cors(text) => self
+                .txn
+                .set(keys::document(bucket, Document::Cors), &text)?,
+            Setting::Tags(text) => self
+                .txn
+                .set(keys::document(bucket, Document::Tags), &text)?,
+            Setting::PublicBlock(block) => self.txn.set(
+                keys::sharing(bucket),
+                &Sharing {
+                    block,
+                    ..self.sharing(bucket)?
+                },
+            )?,
             Setting::Policy(rights, text) => {
-                rights.iter().try_for_each(|right| self.check_right(bucket, right))?;
+                rights
+                    .iter()
+                    .try_for_each(|right| self.check_right(bucket, right))?;
                 self.store_rights(bucket, rights, text)?;
             }
             Setting::Right(right) => {
@@ -43,7 +56,9 @@ impl Context<'_> {
                     rights.push(right);
                 } else if replaced == 0 {
                     let hint = format!("`wmall bucket rights ls {bucket}` lists the rights");
-                    return Err(RpcError::not_found(format!("right {right}")).hint(hint).into());
+                    return Err(RpcError::not_found(format!("right {right}"))
+                        .hint(hint)
+                        .into());
                 }
                 self.store_rights(bucket, rights, None)?;
             }
@@ -56,15 +71,28 @@ impl Context<'_> {
     }
 
     fn check_right(&self, bucket: &BucketName, right: &Right) -> Result<(), Refusal> {
-        Selection { prefix: right.prefix.clone(), older_than_ms: 0 }.check()?;
+        Selection {
+            prefix: right.prefix.clone(),
+            older_than_ms: 0,
+        }
+        .check()?;
         if right.user.is_some() {
             return Ok(());
         }
-        if right.permissions.iter().any(|permission| permission.access() > Access::Read) {
-            let reason = "anonymous callers can only read and list; name a user, or hand out presigned URLs";
+        if right
+            .permissions
+            .iter()
+            .any(|permission| permission.access() > Access::Read)
+        {
+            let reason =
+                "anonymous callers can only read and list; name a user, or hand out presigned URLs";
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
-        if self.sharing(bucket)?.block.is_some_and(|block| block.rejects_rights) {
+        if self
+            .sharing(bucket)?
+            .block
+            .is_some_and(|block| block.rejects_rights)
+        {
             Err(blocked(bucket))
         } else {
             Ok(())
@@ -92,12 +120,20 @@ impl Context<'_> {
         }
         for user in rights.iter().filter_map(|right| right.user.as_ref()) {
             self.txn.put(keys::right_of(user, bucket), bucket);
-            if self.txn.first_under(&keys::rights_of(user), MAX_SCOPES + 1)?.len() > MAX_SCOPES {
+            if self
+                .txn
+                .first_under(&keys::rights_of(user), MAX_SCOPES + 1)?
+                .len()
+                > MAX_SCOPES
+            {
                 return too_many();
             }
         }
-        self.txn.set(keys::document(bucket, Document::Policy), &policy)?;
-        Ok(self.txn.set(keys::sharing(bucket), &Sharing { rights, ..old })?)
+        self.txn
+            .set(keys::document(bucket, Document::Policy), &policy)?;
+        Ok(self
+            .txn
+            .set(keys::sharing(bucket), &Sharing { rights, ..old })?)
     }
 
     /// Removes a user's rights in all buckets.

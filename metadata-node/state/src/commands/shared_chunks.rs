@@ -26,26 +26,45 @@ impl Context<'_> {
         parts: &[u64],
         rest: &[ChunkId],
     ) -> Result<u64, Refusal> {
-        let place = file.object.as_ref().filter(|_| self.derived.counters.feature_level >= SHARED_VERSIONS);
-        let Some((bucket, name)) = place else { return Ok(0) };
+        let place = file
+            .object
+            .as_ref()
+            .filter(|_| self.derived.counters.feature_level >= SHARED_VERSIONS);
+        let Some((bucket, name)) = place else {
+            return Ok(0);
+        };
         let old = self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?;
-        let Some(old) = old.filter(|old| old.file != file.id) else { return Ok(0) };
+        let Some(old) = old.filter(|old| old.file != file.id) else {
+            return Ok(0);
+        };
         let (stored, _) = self.file(&old.file)?;
         // With versioning, any writer can delete the successor first.
-        if stored.record.chunk_size != file.chunk_size || self.txn.versioning(bucket)? != Versioning::Off {
+        if stored.record.chunk_size != file.chunk_size
+            || self.txn.versioning(bucket)? != Versioning::Off
+        {
             return Ok(0);
         }
-        let list =
-            |number: &u64| self.txn.get::<Vec<ChunkId>>(&keys::list(*number)).map(Option::unwrap_or_default);
+        let list = |number: &u64| {
+            self.txn
+                .get::<Vec<ChunkId>>(&keys::list(*number))
+                .map(Option::unwrap_or_default)
+        };
         let full = (old.size.min(file.size) / u64::from(file.chunk_size)) as usize;
         let mut shared = 0;
-        for (at, number) in
-            stored.lists.iter().enumerate().take(full.div_ceil(MAX_CHUNKS_PER_COMMIT).min(MAX_LISTS))
+        for (at, number) in stored
+            .lists
+            .iter()
+            .enumerate()
+            .take(full.div_ceil(MAX_CHUNKS_PER_COMMIT).min(MAX_LISTS))
         {
             let new = parts.get(at).map_or_else(|| Ok(rest.to_vec()), list)?;
             let count = MAX_CHUNKS_PER_COMMIT.min(full - at * MAX_CHUNKS_PER_COMMIT);
-            shared +=
-                list(number)?.into_iter().zip(new).take(count).filter(|(old, new)| old == new).count() as u64;
+            shared += list(number)?
+                .into_iter()
+                .zip(new)
+                .take(count)
+                .filter(|(old, new)| old == new)
+                .count() as u64;
         }
         Ok(shared * u64::from(file.chunk_size))
     }

@@ -47,9 +47,17 @@ impl Context<'_> {
         chunk: &ChunkId,
         slot: u8,
     ) -> Result<(), Refusal> {
-        let row = self.derived.topology.row_of(group.0, chunk).map(|(_, row)| row);
-        let Some(&disk) = row.and_then(|r| r.slots.get(usize::from(slot))) else { return Ok(()) };
-        self.close_ticket(disk, group, chunk, |t| t.reason == TicketReason::MissedWrite)
+        let row = self
+            .derived
+            .topology
+            .row_of(group.0, chunk)
+            .map(|(_, row)| row);
+        let Some(&disk) = row.and_then(|r| r.slots.get(usize::from(slot))) else {
+            return Ok(());
+        };
+        self.close_ticket(disk, group, chunk, |t| {
+            t.reason == TicketReason::MissedWrite
+        })
     }
 
     pub(crate) fn close_ticket(
@@ -60,13 +68,23 @@ impl Context<'_> {
         closes: impl Fn(&Ticket) -> bool,
     ) -> Result<(), Refusal> {
         // Most disks have no tickets. Checking the counter first saves a lookup on every commit.
-        if self.derived.counters.tickets.get(&disk).is_none_or(|&n| n == 0) {
+        if self
+            .derived
+            .counters
+            .tickets
+            .get(&disk)
+            .is_none_or(|&n| n == 0)
+        {
             return Ok(());
         }
         let key = keys::ticket(disk, group.0, chunk);
         if self.txn.get::<Ticket>(&key)?.is_some_and(|t| closes(&t)) {
             self.txn.remove(key);
-            self.derived.counters.tickets.entry(disk).and_modify(|tickets| lower(tickets, 1));
+            self.derived
+                .counters
+                .tickets
+                .entry(disk)
+                .and_modify(|tickets| lower(tickets, 1));
             let left = self.derived.tickets.entry((disk, group)).or_insert(0);
             lower(left, 1);
             if *left == 0 {
@@ -89,14 +107,28 @@ impl Context<'_> {
     ) -> Outcome {
         self.check_disk_incarnation(disk, Some(incarnation))?;
         // Reports from a quarantined disk are not trusted.
-        if self.derived.topology.disks.get(&disk).is_some_and(|d| d.quarantined_ms.is_some()) {
+        if self
+            .derived
+            .topology
+            .disks
+            .get(&disk)
+            .is_some_and(|d| d.quarantined_ms.is_some())
+        {
             let reason = format!("{disk} is in quarantine");
             return Err(RpcError::new(ErrorCode::Denied, reason).into());
         }
-        for FetchedPiece { pool, chunk, slot, digest } in pieces {
+        for FetchedPiece {
+            pool,
+            chunk,
+            slot,
+            digest,
+        } in pieces
+        {
             let row = self.derived.topology.row_of(*pool, chunk);
             // The disk may have been moved to another slot of the replica set since.
-            let Some((group, _)) = row.filter(|(_, row)| row.slot_of(disk) == Some(*slot)) else { continue };
+            let Some((group, _)) = row.filter(|(_, row)| row.slot_of(disk) == Some(*slot)) else {
+                continue;
+            };
             if self.learn_digest(*pool, chunk, *slot, digest)? {
                 // A ticket opened after the listing records a newer loss, so it stays open.
                 self.close_ticket(disk, group, chunk, |t| t.since <= as_of)?;
@@ -104,7 +136,12 @@ impl Context<'_> {
         }
         for &group in clean {
             // If more pieces went missing after the listing, the slot stays dirty.
-            if self.derived.topology.dirty_at(group, disk).is_some_and(|at| at <= as_of) {
+            if self
+                .derived
+                .topology
+                .dirty_at(group, disk)
+                .is_some_and(|at| at <= as_of)
+            {
                 self.set_dirty(group, disk, None);
                 self.try_complete_move(group, disk)?;
             }
@@ -118,10 +155,16 @@ impl Context<'_> {
         let mut opened = 0;
         for (pool, chunk) in chunks {
             let committed: Option<ChunkRecord> = self.txn.get(&keys::chunk(*pool, chunk))?;
-            let Some((group, row)) = self.derived.topology.row_of(*pool, chunk) else { continue };
+            let Some((group, row)) = self.derived.topology.row_of(*pool, chunk) else {
+                continue;
+            };
             let slot = row.slot_of(disk).or(row.source_slot_of(disk));
             if let (Some(_), Some(slot)) = (committed, slot) {
-                let ticket = Ticket { slot, since: self.index, reason: TicketReason::BadPiece };
+                let ticket = Ticket {
+                    slot,
+                    since: self.index,
+                    reason: TicketReason::BadPiece,
+                };
                 opened += u64::from(self.open_ticket(group, disk, chunk, ticket)?);
             }
         }
@@ -131,11 +174,16 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    fn check_disk_incarnation(&self, disk: DiskId, life: Option<Incarnation>) -> Result<(), Refusal> {
+    fn check_disk_incarnation(
+        &self,
+        disk: DiskId,
+        life: Option<Incarnation>,
+    ) -> Result<(), Refusal> {
         let known = self.derived.topology.disks.get(&disk);
         let info = known.ok_or_else(|| RpcError::not_found(disk))?;
         if life.is_some_and(|l| l != info.incarnation) {
-            let reason = format!("{disk} has been reformatted, so its earlier receipts are invalid");
+            let reason =
+                format!("{disk} has been reformatted, so its earlier receipts are invalid");
             return Err(RpcError::new(ErrorCode::BadReceipt, reason).into());
         }
         Ok(())
@@ -143,7 +191,14 @@ impl Context<'_> {
 }
 
 impl State {
-    pub fn chunk_record(&self, pool: PoolId, chunk: &ChunkId) -> Result<Option<ChunkRecord>, StoreError> {
-        self.store.get(&keys::chunk(pool, chunk))?.map(|b| decode(&b)).transpose()
+    pub fn chunk_record(
+        &self,
+        pool: PoolId,
+        chunk: &ChunkId,
+    ) -> Result<Option<ChunkRecord>, StoreError> {
+        self.store
+            .get(&keys::chunk(pool, chunk))?
+            .map(|b| decode(&b))
+            .transpose()
     }
 }

@@ -22,7 +22,10 @@ fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
     if found <= limit {
         Ok(())
     } else {
-        Err(RpcError::new(ErrorCode::OutOfBounds, format!("at most {limit} {what} are allowed")))
+        Err(RpcError::new(
+            ErrorCode::OutOfBounds,
+            format!("at most {limit} {what} are allowed"),
+        ))
     }
 }
 
@@ -48,14 +51,20 @@ impl Context<'_> {
             UpkeepCommand::RemoveRule(bucket, id) => {
                 let mut rules = self.txn.rules(&bucket)?;
                 let missing = || {
-                    RpcError::not_found(format!("rule {id:?} in bucket {bucket}"))
-                        .hint(format!("`wmall bucket lifecycle ls {bucket}` lists the rules"))
+                    RpcError::not_found(format!("rule {id:?} in bucket {bucket}")).hint(format!(
+                        "`wmall bucket lifecycle ls {bucket}` lists the rules"
+                    ))
                 };
-                rules.extract_if(.., |rule| rule.id == id).last().ok_or_else(missing)?;
+                rules
+                    .extract_if(.., |rule| rule.id == id)
+                    .last()
+                    .ok_or_else(missing)?;
                 self.store_for_bucket(keys::LIFECYCLES, keys::lifecycle(&bucket), rules)
             }
             UpkeepCommand::RemovePool(name) => self.remove_pool(&name),
-            UpkeepCommand::ReportMirror(bucket, name, report) => self.report_mirror(bucket, name, report),
+            UpkeepCommand::ReportMirror(bucket, name, report) => {
+                self.report_mirror(bucket, name, report)
+            }
         }
     }
 
@@ -92,7 +101,11 @@ impl Context<'_> {
             rule.objects.check()?;
             check_tags(&rule.filter.tags, MAX_TAGS)?;
             if let RuleVersions::Noncurrent { keep } = rule.filter.versions {
-                check_limit("exempt noncurrent versions", keep as usize, MAX_KEPT as usize)?;
+                check_limit(
+                    "exempt noncurrent versions",
+                    keep as usize,
+                    MAX_KEPT as usize,
+                )?;
             }
             if let Some(to) = rule.destination() {
                 check_destination(&self.derived.topology, &bucket, to)?;
@@ -114,11 +127,21 @@ impl Context<'_> {
     }
 
     /// Removes those of the objects that the bucket's rules expire now. The leader may have seen other rules or objects.
-    pub(crate) fn expire_objects(&mut self, bucket: &BucketName, items: &[(ObjectName, Item)]) -> Outcome {
+    pub(crate) fn expire_objects(
+        &mut self,
+        bucket: &BucketName,
+        items: &[(ObjectName, Item)],
+    ) -> Outcome {
         let record = self.bucket(bucket)?;
-        let rules = if self.derived.counters.deletion_held { Vec::new() } else { self.txn.rules(bucket)? };
+        let rules = if self.derived.counters.deletion_held {
+            Vec::new()
+        } else {
+            self.txn.rules(bucket)?
+        };
         for (name, item) in items {
-            let Some(candidate) = self.txn.candidate(bucket, &rules, name, *item)? else { continue };
+            let Some(candidate) = self.txn.candidate(bucket, &rules, name, *item)? else {
+                continue;
+            };
             if deciding_rule(&rules, &record.rules, &candidate, self.now_ms)
                 .is_none_or(|rule| rule.destination().is_some())
             {
@@ -132,36 +155,68 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    fn expire_item(&mut self, bucket: &BucketName, name: &ObjectName, item: Item) -> Result<(), Refusal> {
+    fn expire_item(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        item: Item,
+    ) -> Result<(), Refusal> {
         let version = match item {
             Item::Upload(id) => return self.end_multipart(&id),
             Item::Current => None,
             Item::Numbered(number) => Some(VersionId::Number(number)),
         };
-        let wanted = VersionRef { version, ..VersionRef::latest(bucket, name) };
+        let wanted = VersionRef {
+            version,
+            ..VersionRef::latest(bucket, name)
+        };
         let found = self.txn.locate(&wanted)?;
-        let outcome = self
-            .change_version(&wanted, VersionChange::Delete { condition: Condition::None, bypass: false })?;
+        let outcome = self.change_version(
+            &wanted,
+            VersionChange::Delete {
+                condition: Condition::None,
+                bypass: false,
+            },
+        )?;
         if let Some(Located::Version(expired)) = found.filter(|_| !outcome.is_marker) {
             let file = self.file(&expired.record.file)?.0.record;
             self.count_freed(
-                (space_in(&self.derived.topology, &file.pools, file.size) / file.references.max(1)) as i64,
+                (space_in(&self.derived.topology, &file.pools, file.size) / file.references.max(1))
+                    as i64,
             )?;
         }
         Ok(())
     }
 
-    fn report_mirror(&mut self, bucket: BucketName, name: String, report: Option<MirrorReport>) -> Outcome {
+    fn report_mirror(
+        &mut self,
+        bucket: BucketName,
+        name: String,
+        report: Option<MirrorReport>,
+    ) -> Outcome {
         self.bucket(&bucket)?;
         check_label("the name of a mirror", &name)?;
         let key = keys::mirrors(&bucket);
         let mut all: Vec<MirrorStatus> = self.txn.get(&key)?.unwrap_or_default();
-        let known = all.iter().position(|mirror| mirror.name == name).map(|at| all.remove(at).current_at_ms);
+        let known = all
+            .iter()
+            .position(|mirror| mirror.name == name)
+            .map(|at| all.remove(at).current_at_ms);
         match report {
-            Some(MirrorReport { max_lag_ms, completed_in_ms }) => {
-                let current_at_ms =
-                    completed_in_ms.map(|ms| self.now_ms.saturating_sub(ms)).or(known).unwrap_or(self.now_ms);
-                all.push(MirrorStatus { bucket, name, max_lag_ms, current_at_ms });
+            Some(MirrorReport {
+                max_lag_ms,
+                completed_in_ms,
+            }) => {
+                let current_at_ms = completed_in_ms
+                    .map(|ms| self.now_ms.saturating_sub(ms))
+                    .or(known)
+                    .unwrap_or(self.now_ms);
+                all.push(MirrorStatus {
+                    bucket,
+                    name,
+                    max_lag_ms,
+                    current_at_ms,
+                });
             }
             None if known.is_none() => {
                 return Err(RpcError::not_found(format!("mirror {name}"))
@@ -176,10 +231,17 @@ impl Context<'_> {
 
     /// Ends the background work on a bucket that is being removed.
     pub(crate) fn end_upkeep(&mut self, bucket: &BucketName) -> Result<(), Refusal> {
-        for key in [keys::lifecycle(bucket), keys::mirrors(bucket), keys::previous_pool(bucket)] {
+        for key in [
+            keys::lifecycle(bucket),
+            keys::mirrors(bucket),
+            keys::previous_pool(bucket),
+        ] {
             self.txn.remove(key);
         }
-        for job in self.active_moves()?.filter(|job| job.request.bucket == *bucket) {
+        for job in self
+            .active_moves()?
+            .filter(|job| job.request.bucket == *bucket)
+        {
             self.change_move(job, JobChange::Cancel)?;
         }
         Ok(())

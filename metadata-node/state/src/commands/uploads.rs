@@ -16,7 +16,10 @@ impl Context<'_> {
         bytes: u64,
     ) -> Result<PartOwner, Refused> {
         let mut waiting = None;
-        if let Some(before) = self.txn.get::<PartOwner>(&keys::part_owner(&upload, pool, part))? {
+        if let Some(before) = self
+            .txn
+            .get::<PartOwner>(&keys::part_owner(&upload, pool, part))?
+        {
             let mut without = self.derived.waiting.clone();
             without.remove((upload, pool), &before);
             waiting = Some(without);
@@ -38,7 +41,12 @@ impl Context<'_> {
     }
 
     /// Stops charging a part to its owner.
-    pub(crate) fn forget_part(&mut self, upload: &UploadId, pool: PoolId, part: u32) -> Result<(), Refused> {
+    pub(crate) fn forget_part(
+        &mut self,
+        upload: &UploadId,
+        pool: PoolId,
+        part: u32,
+    ) -> Result<(), Refused> {
         let key = keys::part_owner(upload, pool, part);
         if let Some(owner) = self.txn.get::<PartOwner>(&key)? {
             self.derived.waiting.remove((*upload, pool), &owner);

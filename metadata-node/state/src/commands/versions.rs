@@ -5,8 +5,8 @@ use wmall_proto::exact::lower;
 use wmall_proto::file::TrashRecord;
 use wmall_proto::rpc::{Condition, Response};
 use wmall_proto::versions::{
-    KEPT_MS, ObjectLock, Properties, Retention, VersionChange, VersionId, VersionOutcome, VersionRef,
-    Versioning,
+    KEPT_MS, ObjectLock, Properties, Retention, VersionChange, VersionId, VersionOutcome,
+    VersionRef, Versioning,
 };
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
@@ -30,7 +30,13 @@ impl Context<'_> {
                 "Object Lock needs versioning; enable that first"
             }
             _ => {
-                self.txn.put(keys::versioning(bucket), &BucketHistory { versioning: wanted, ..history });
+                self.txn.put(
+                    keys::versioning(bucket),
+                    &BucketHistory {
+                        versioning: wanted,
+                        ..history
+                    },
+                );
                 return Ok(Response::Done);
             }
         };
@@ -56,7 +62,11 @@ impl Context<'_> {
         is_listed: bool,
     ) -> Result<(), StoreError> {
         let mut history = self.txn.bucket_history(bucket)?;
-        let count = if entry.marker_ms.is_some() { &mut history.markers } else { &mut history.versions };
+        let count = if entry.marker_ms.is_some() {
+            &mut history.markers
+        } else {
+            &mut history.versions
+        };
         let key = keys::history_entry(bucket, name, entry.number);
         if is_listed {
             *count += 1;
@@ -81,7 +91,10 @@ impl Context<'_> {
     ) -> Result<(), StoreError> {
         let key = keys::null_entry(bucket, name);
         if self.txn.get::<u64>(&key)?.is_some()
-            && self.txn.locate(&VersionRef::latest(bucket, name))?.is_none()
+            && self
+                .txn
+                .locate(&VersionRef::latest(bucket, name))?
+                .is_none()
         {
             self.txn.remove(key);
         }
@@ -101,9 +114,14 @@ impl Context<'_> {
     }
 
     /// Fails if the next write of a name would replace a noncurrent version that is retained.
-    pub(crate) fn check_replaced_entry(&self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
-        self.replaced_entry(bucket, name)?
-            .map_or(Ok(()), |entry| self.check_entry_unlocked(bucket, name, entry))
+    pub(crate) fn check_replaced_entry(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), Refusal> {
+        self.replaced_entry(bucket, name)?.map_or(Ok(()), |entry| {
+            self.check_entry_unlocked(bucket, name, entry)
+        })
     }
 
     pub(crate) fn check_entry_unlocked(
@@ -112,12 +130,18 @@ impl Context<'_> {
         name: &ObjectName,
         entry: HistoryEntry,
     ) -> Result<(), Refusal> {
-        let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? else { return Ok(()) };
+        let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? else {
+            return Ok(());
+        };
         Ok(version.check_unlocked(&self.bucket(bucket)?, name, self.now_ms, false)?)
     }
 
     /// Returns the number and the id of a name's next version. The previous one must already be noncurrent.
-    fn begin_version(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(u64, VersionId), Refusal> {
+    fn begin_version(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(u64, VersionId), Refusal> {
         if let Some(entry) = self.replaced_entry(bucket, name)? {
             self.release_entry(bucket, name, entry)?;
         }
@@ -133,7 +157,11 @@ impl Context<'_> {
     }
 
     /// Gives a new current object its id and the bucket's default retention.
-    pub(crate) fn label_new_object(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
+    pub(crate) fn label_new_object(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), Refusal> {
         let retention = match self.txn.versioning(bucket)? {
             Versioning::Off => return Ok(()),
             Versioning::Locking(Some(default)) => Some(Retention {
@@ -143,8 +171,16 @@ impl Context<'_> {
             _ => None,
         };
         let (_, id) = self.begin_version(bucket, name)?;
-        let labels = Labels { id, lock: ObjectLock { retention, legal_hold: false }, ..Labels::default() };
-        self.txn.set(keys::labels(&keys::object(bucket, name)), &labels)?;
+        let labels = Labels {
+            id,
+            lock: ObjectLock {
+                retention,
+                legal_hold: false,
+            },
+            ..Labels::default()
+        };
+        self.txn
+            .set(keys::labels(&keys::object(bucket, name)), &labels)?;
         if id == VersionId::Null {
             self.txn.remove(keys::null_entry(bucket, name));
         }
@@ -160,8 +196,21 @@ impl Context<'_> {
             return Ok(VersionOutcome::default());
         }
         let (number, id) = self.begin_version(bucket, name)?;
-        self.list_entry(bucket, name, HistoryEntry { number, id, marker_ms: Some(self.now_ms) }, true)?;
-        Ok(VersionOutcome { id: Some(id), is_marker: true, expiry: None })
+        self.list_entry(
+            bucket,
+            name,
+            HistoryEntry {
+                number,
+                id,
+                marker_ms: Some(self.now_ms),
+            },
+            true,
+        )?;
+        Ok(VersionOutcome {
+            id: Some(id),
+            is_marker: true,
+            expiry: None,
+        })
     }
 
     /// Removes an entry from its history. A version then has the bucket's undelete period.
@@ -172,10 +221,24 @@ impl Context<'_> {
         entry: HistoryEntry,
     ) -> Result<(), Refusal> {
         if let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
-            let due_ms = self.now_ms.saturating_add(self.bucket(bucket)?.rules.undelete_ms);
-            self.txn
-                .put(version.key, &TrashRecord { object: version.record, removed_ms: self.now_ms, due_ms });
-            self.txn.put(keys::due(due_ms, &Due::Trash(bucket.clone(), name.clone(), entry.number)), &());
+            let due_ms = self
+                .now_ms
+                .saturating_add(self.bucket(bucket)?.rules.undelete_ms);
+            self.txn.put(
+                version.key,
+                &TrashRecord {
+                    object: version.record,
+                    removed_ms: self.now_ms,
+                    due_ms,
+                },
+            );
+            self.txn.put(
+                keys::due(
+                    due_ms,
+                    &Due::Trash(bucket.clone(), name.clone(), entry.number),
+                ),
+                &(),
+            );
         }
         Ok(self.list_entry(bucket, name, entry, false)?)
     }
@@ -193,7 +256,9 @@ impl Context<'_> {
             )
             .into());
         }
-        if retention.is_some_and(|retention| !(self.now_ms + 1..=KEPT_MS).contains(&retention.until_ms)) {
+        if retention
+            .is_some_and(|retention| !(self.now_ms + 1..=KEPT_MS).contains(&retention.until_ms))
+        {
             return Err(RpcError::new(
                 ErrorCode::OutOfBounds,
                 "a retention must end in the future, and before the year 10000",
@@ -213,12 +278,18 @@ impl Context<'_> {
         let mut version = self.version(&VersionRef::latest(bucket, name))?;
         let Properties { tags, lock, parts } = properties;
         version.labels.tags = tags;
-        version.labels.lock =
-            ObjectLock { retention: lock.retention.or(version.labels.lock.retention), ..lock };
+        version.labels.lock = ObjectLock {
+            retention: lock.retention.or(version.labels.lock.retention),
+            ..lock
+        };
         self.txn.set(keys::labels(&version.key), &version.labels)?;
         self.txn.set(keys::layout(&version.key), &parts)?;
         let expiry = self.txn.expiry(&self.bucket(bucket)?, name, &version)?;
-        Ok(VersionOutcome { id: self.txn.shown_id(bucket, version.labels.id)?, is_marker: false, expiry })
+        Ok(VersionOutcome {
+            id: self.txn.shown_id(bucket, version.labels.id)?,
+            is_marker: false,
+            expiry,
+        })
     }
 
     pub(crate) fn version(&self, wanted: &VersionRef) -> Result<StoredVersion, Refusal> {
@@ -256,17 +327,22 @@ impl Context<'_> {
                 self.check_lockable(bucket, retention)?;
                 let old = std::mem::replace(&mut version.labels.lock.retention, retention);
                 let extends = |old: Retention| {
-                    retention.is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms)
+                    retention
+                        .is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms)
                 };
                 if old.is_some_and(|old| old.binds(self.now_ms, bypass) && !extends(old)) {
-                    let reason = format!("the retention of {wanted} can only be extended, in the same mode");
+                    let reason =
+                        format!("the retention of {wanted} can only be extended, in the same mode");
                     return Err(RpcError::new(ErrorCode::Locked, reason).into());
                 }
                 version
             }
         };
         self.txn.set(keys::labels(&version.key), &version.labels)?;
-        Ok(VersionOutcome { id: self.txn.shown_id(bucket, version.labels.id)?, ..VersionOutcome::default() })
+        Ok(VersionOutcome {
+            id: self.txn.shown_id(bucket, version.labels.id)?,
+            ..VersionOutcome::default()
+        })
     }
 
     fn delete_version(
@@ -281,7 +357,9 @@ impl Context<'_> {
         let found = self.txn.locate(wanted)?;
         let is_marker = matches!(found, Some(Located::Marker(_)));
         match (found, wanted.version) {
-            (Some(Located::Version(_)), None) => return self.remove_name(bucket, name, condition, false),
+            (Some(Located::Version(_)), None) => {
+                return self.remove_name(bucket, name, condition, false);
+            }
             (_, None) if history.versioning != Versioning::Off => {
                 check_condition(bucket, name, None, condition)?;
                 self.check_replaced_entry(bucket, name)?;
@@ -303,12 +381,18 @@ impl Context<'_> {
                 version.check_unlocked(&record, name, self.now_ms, bypass)?;
                 match version.entry {
                     Some(entry) => self.release_entry(bucket, name, entry)?,
-                    None => self.unlink(bucket, name, version.record, Fate::Removed { shared: 0 })?,
+                    None => {
+                        self.unlink(bucket, name, version.record, Fate::Removed { shared: 0 })?
+                    }
                 }
             }
         }
-        if let Some(Located::Version(StoredVersion { key, record, entry: Some(entry), .. })) =
-            self.txn.locate(&VersionRef::latest(bucket, name))?
+        if let Some(Located::Version(StoredVersion {
+            key,
+            record,
+            entry: Some(entry),
+            ..
+        })) = self.txn.locate(&VersionRef::latest(bucket, name))?
         {
             self.link(bucket, name, &record)?;
             self.move_attributes(&key, Some(&keys::object(bucket, name)))?;
@@ -316,7 +400,9 @@ impl Context<'_> {
         }
         self.forget_null_entry(bucket, name)?;
         Ok(VersionOutcome {
-            id: wanted.version.filter(|_| history.versioning != Versioning::Off),
+            id: wanted
+                .version
+                .filter(|_| history.versioning != Versioning::Off),
             is_marker,
             expiry: None,
         })

@@ -36,7 +36,9 @@ impl State {
         if groups.is_empty() {
             return Ok(None);
         }
-        let seed = random.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        let seed = random
+            .first_chunk()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes));
         for i in 0..TRIES {
             let group = groups[(seed.wrapping_add(i) % groups.len() as u64) as usize];
             // Search the group from a random chunk ID, and fall back to the start of the group.
@@ -56,7 +58,9 @@ impl State {
         (pool, pg): PgKey,
         from: Option<[u8; 32]>,
     ) -> Result<Option<Expected>, StoreError> {
-        let Some(table) = derived.topology.pools.get(&pool) else { return Ok(None) };
+        let Some(table) = derived.topology.pools.get(&pool) else {
+            return Ok(None);
+        };
         let (low, high) = pg.range(table.pool.pg_bits);
         // The leading bits of the ID select the placement group. The remaining bits are random.
         let start = from.map_or(low, |random| {
@@ -72,8 +76,13 @@ impl State {
         let after = crate::keys::below(&keys::chunk(pool, &start));
         let prefix = keys::chunks(pool);
         let page = self.store.scan(&prefix, Some(&after), 1)?;
-        let Some((key, _)) = page.first() else { return Ok(None) };
-        let id = key.get(prefix.len()..).and_then(|id| <[u8; 32]>::try_from(id).ok()).map(ChunkId);
+        let Some((key, _)) = page.first() else {
+            return Ok(None);
+        };
+        let id = key
+            .get(prefix.len()..)
+            .and_then(|id| <[u8; 32]>::try_from(id).ok())
+            .map(ChunkId);
         match id.filter(|id| *id <= high) {
             Some(chunk) => self.expected(derived, disk, pool, chunk),
             None => Ok(None),
@@ -89,11 +98,19 @@ impl State {
         pool: PoolId,
         chunk: ChunkId,
     ) -> Result<Option<Expected>, StoreError> {
-        let Some((_, row)) = derived.topology.row_of(pool, &chunk) else { return Ok(None) };
-        let Some(slot) = row.clean_slot_of(disk) else { return Ok(None) };
-        let Some(bytes) = self.store.get(&keys::chunk(pool, &chunk))? else { return Ok(None) };
+        let Some((_, row)) = derived.topology.row_of(pool, &chunk) else {
+            return Ok(None);
+        };
+        let Some(slot) = row.clean_slot_of(disk) else {
+            return Ok(None);
+        };
+        let Some(bytes) = self.store.get(&keys::chunk(pool, &chunk))? else {
+            return Ok(None);
+        };
         let record: ChunkRecord = decode(&bytes)?;
-        if record.condemned.is_some() || self.store.get(&keys::ticket(disk, pool, &chunk))?.is_some() {
+        if record.condemned.is_some()
+            || self.store.get(&keys::ticket(disk, pool, &chunk))?.is_some()
+        {
             return Ok(None);
         }
         let scheme = derived.topology.pools[&pool].pool.scheme;
@@ -101,9 +118,17 @@ impl State {
             false => Some(chunk.0),
             true => self.digests(pool, &chunk)?.get(usize::from(slot)).copied(),
         };
-        let (piece_length, committed_at) = (scheme.piece_length(record.length), record.committed_at);
+        let (piece_length, committed_at) =
+            (scheme.piece_length(record.length), record.committed_at);
         let known = digest.filter(|digest| *digest != UNKNOWN_DIGEST);
-        Ok(known.map(|digest| Expected { pool, chunk, slot, digest, piece_length, committed_at }))
+        Ok(known.map(|digest| Expected {
+            pool,
+            chunk,
+            slot,
+            digest,
+            piece_length,
+            committed_at,
+        }))
     }
 
     /// Returns whether `disk` should still have this piece.

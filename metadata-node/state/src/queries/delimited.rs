@@ -20,7 +20,9 @@ impl State {
         limit: u32,
     ) -> Result<QueryReply, QueryError> {
         if delimiter.is_empty() {
-            return Err(RpcError::new(ErrorCode::OutOfBounds, "the delimiter must not be empty").into());
+            return Err(
+                RpcError::new(ErrorCode::OutOfBounds, "the delimiter must not be empty").into(),
+            );
         }
         self.bucket(bucket)?;
         let limit = limit.clamp(1, MAX_LISTING) as usize;
@@ -33,7 +35,11 @@ impl State {
         };
         let (mut entries, mut cursor, mut step) = (Vec::new(), after.map(key_after), FIRST_STEP);
         while entries.len() <= limit {
-            let pairs = self.store.scan(&start, cursor.as_deref(), step.min(limit + 1 - entries.len()))?;
+            let pairs = self.store.scan(
+                &start,
+                cursor.as_deref(),
+                step.min(limit + 1 - entries.len()),
+            )?;
             if pairs.is_empty() {
                 break;
             }

@@ -21,26 +21,51 @@ fn values<T: bincode::Decode<()>>(pairs: &[Pair]) -> Result<Vec<T>, StoreError> 
 }
 
 impl State {
-    fn attributes(&self, bucket: &BucketName, name: &ObjectName) -> Result<Option<Attributes>, StoreError> {
-        self.store.get(&keys::attributes(&keys::object(bucket, name)))?.as_deref().map(decode).transpose()
+    fn attributes(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<Option<Attributes>, StoreError> {
+        self.store
+            .get(&keys::attributes(&keys::object(bucket, name)))?
+            .as_deref()
+            .map(decode)
+            .transpose()
     }
 
-    pub(super) fn described(&self, bucket: &BucketName, name: &ObjectName) -> Result<QueryReply, QueryError> {
+    pub(super) fn described(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<QueryReply, QueryError> {
         let QueryReply::Object { record, pool, file } = self.object(bucket, name)? else {
-            return Err(RpcError::internal("the reply to an object lookup has the wrong type").into());
+            return Err(
+                RpcError::internal("the reply to an object lookup has the wrong type").into(),
+            );
         };
         let attributes = self.attributes(bucket, name)?;
-        Ok(QueryReply::Described(Box::new(ResolvedObject { record, pool, file, attributes })))
+        Ok(QueryReply::Described(Box::new(ResolvedObject {
+            record,
+            pool,
+            file,
+            attributes,
+        })))
     }
 
     /// Adds the stored ETags to a listing.
-    pub(super) fn tagged(&self, bucket: &BucketName, listing: QueryReply) -> Result<QueryReply, QueryError> {
+    pub(super) fn tagged(
+        &self,
+        bucket: &BucketName,
+        listing: QueryReply,
+    ) -> Result<QueryReply, QueryError> {
         let (entries, more) = match listing {
             QueryReply::Delimited { entries, more } => (entries, more),
             QueryReply::Objects { entries, more } => {
                 (entries.into_iter().map(ListEntry::Object).collect(), more)
             }
-            _ => return Err(RpcError::internal("the reply to a listing has the wrong type").into()),
+            _ => {
+                return Err(RpcError::internal("the reply to a listing has the wrong type").into());
+            }
         };
         let tag = |entry: ListEntry| {
             let attributes = match &entry {
@@ -49,7 +74,13 @@ impl State {
             };
             Ok((entry, attributes.map(|attributes| attributes.etag)))
         };
-        Ok(QueryReply::Tagged(entries.into_iter().map(tag).collect::<Result<_, StoreError>>()?, more))
+        Ok(QueryReply::Tagged(
+            entries
+                .into_iter()
+                .map(tag)
+                .collect::<Result<_, StoreError>>()?,
+            more,
+        ))
     }
 
     /// Returns whether a bucket is public. Fails with `NotFound` if it does not exist.
@@ -60,15 +91,24 @@ impl State {
 
     pub(super) fn counts_as_public(&self, bucket: &BucketName) -> Result<bool, StoreError> {
         Ok(self.store.get(&keys::public(bucket))?.is_some()
-            && !self.sharing(bucket)?.block.is_some_and(|block| block.ignores_public))
+            && !self
+                .sharing(bucket)?
+                .block
+                .is_some_and(|block| block.ignores_public))
     }
 
     pub(super) fn sharing(&self, bucket: &BucketName) -> Result<Sharing, StoreError> {
-        Ok(Txn::new(&*self.store).get(&keys::sharing(bucket))?.unwrap_or_default())
+        Ok(Txn::new(&*self.store)
+            .get(&keys::sharing(bucket))?
+            .unwrap_or_default())
     }
 
     /// Returns the rights in effect for a user of a gateway, or for an anonymous caller. A public bucket lets anyone read and list.
-    pub fn rights(&self, bucket: &BucketName, user: Option<&NodeName>) -> Result<Vec<Right>, StoreError> {
+    pub fn rights(
+        &self,
+        bucket: &BucketName,
+        user: Option<&NodeName>,
+    ) -> Result<Vec<Right>, StoreError> {
         if self.is_access_held()? {
             return Ok(Vec::new());
         }
@@ -77,7 +117,9 @@ impl State {
             right
                 .user
                 .as_ref()
-                .map_or(!block.is_some_and(|block| block.ignores_rights), |holder| Some(holder) == user)
+                .map_or(!block.is_some_and(|block| block.ignores_rights), |holder| {
+                    Some(holder) == user
+                })
         });
         if self.counts_as_public(bucket)? {
             rights.push(Right {
@@ -92,12 +134,22 @@ impl State {
 
     pub(super) fn versioning(&self, bucket: &BucketName) -> Result<QueryReply, QueryError> {
         self.bucket(bucket)?;
-        Ok(QueryReply::Versioning(Txn::new(&*self.store).versioning(bucket)?))
+        Ok(QueryReply::Versioning(
+            Txn::new(&*self.store).versioning(bucket)?,
+        ))
     }
 
-    pub(super) fn document(&self, bucket: &BucketName, kind: Document) -> Result<QueryReply, QueryError> {
+    pub(super) fn document(
+        &self,
+        bucket: &BucketName,
+        kind: Document,
+    ) -> Result<QueryReply, QueryError> {
         self.bucket(bucket)?;
-        Ok(QueryReply::Document(Txn::new(&*self.store).get(&keys::document(bucket, kind))?.flatten()))
+        Ok(QueryReply::Document(
+            Txn::new(&*self.store)
+                .get(&keys::document(bucket, kind))?
+                .flatten(),
+        ))
     }
 
     pub(super) fn part_file(
@@ -107,7 +159,12 @@ impl State {
         number: u32,
     ) -> Result<QueryReply, QueryError> {
         let txn = Txn::new(&*self.store);
-        StoredMultipart::if_open(txn.get(&keys::multipart(id))?, &self.bucket(bucket)?, name, id)?;
+        StoredMultipart::if_open(
+            txn.get(&keys::multipart(id))?,
+            &self.bucket(bucket)?,
+            name,
+            id,
+        )?;
         let part: Part = txn
             .get(&keys::multipart_part(id, number))?
             .ok_or_else(|| RpcError::not_found(format!("part {number}")))?;
@@ -115,16 +172,30 @@ impl State {
     }
 
     pub(super) fn access_keys(&self, after: Option<&KeyId>) -> Result<QueryReply, QueryError> {
-        let (pairs, more) =
-            self.page(keys::ACCESS_KEYS, after.map(keys::access_key).as_deref(), MAX_LISTING)?;
+        let (pairs, more) = self.page(
+            keys::ACCESS_KEYS,
+            after.map(keys::access_key).as_deref(),
+            MAX_LISTING,
+        )?;
         let stored: Vec<StoredKey> = values(&pairs)?;
-        Ok(QueryReply::Keys(stored.into_iter().map(|(key, ..)| key).collect(), more))
+        Ok(QueryReply::Keys(
+            stored.into_iter().map(|(key, ..)| key).collect(),
+            more,
+        ))
     }
 
     pub(super) fn imported_keys(&self, after: Option<&KeyId>) -> Result<QueryReply, QueryError> {
-        let (pairs, _) =
-            self.page(keys::IMPORTED_KEYS, after.map(keys::imported_key).as_deref(), MAX_LISTING)?;
-        Ok(QueryReply::ImportedKeys(values::<ImportedKey>(&pairs)?.into_iter().map(|key| key.name).collect()))
+        let (pairs, _) = self.page(
+            keys::IMPORTED_KEYS,
+            after.map(keys::imported_key).as_deref(),
+            MAX_LISTING,
+        )?;
+        Ok(QueryReply::ImportedKeys(
+            values::<ImportedKey>(&pairs)?
+                .into_iter()
+                .map(|key| key.name)
+                .collect(),
+        ))
     }
 
     pub(super) fn multiparts(
@@ -147,9 +218,18 @@ impl State {
         after: u32,
         limit: u32,
     ) -> Result<QueryReply, QueryError> {
-        let found = self.store.get(&keys::multipart(id))?.as_deref().map(decode).transpose()?;
+        let found = self
+            .store
+            .get(&keys::multipart(id))?
+            .as_deref()
+            .map(decode)
+            .transpose()?;
         let upload = StoredMultipart::if_open(found, &self.bucket(bucket)?, name, id)?;
-        let (pairs, more) = self.page(&keys::parts_of(id), Some(&keys::multipart_part(id, after)), limit)?;
+        let (pairs, more) = self.page(
+            &keys::parts_of(id),
+            Some(&keys::multipart_part(id, after)),
+            limit,
+        )?;
         Ok(QueryReply::Parts(upload.attributes, values(&pairs)?, more))
     }
 }

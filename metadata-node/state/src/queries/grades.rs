@@ -54,7 +54,9 @@ impl State {
         let groups = parts.iter().filter_map(|part| {
             let facts = facts(&topology, &places, part)?;
             facts.each(|pieces, chunks| {
-                *margins.entry((part.key.0, margin(facts.scheme, pieces))).or_default() += chunks;
+                *margins
+                    .entry((part.key.0, margin(facts.scheme, pieces)))
+                    .or_default() += chunks;
             });
             Some(facts)
         });
@@ -62,9 +64,14 @@ impl State {
         Ok((grades, margins))
     }
 
-    pub fn grades_of(&self, of: &GradesOf, silent: &UnavailableDisks) -> Result<GradesView, QueryError> {
+    pub fn grades_of(
+        &self,
+        of: &GradesOf,
+        silent: &UnavailableDisks,
+    ) -> Result<GradesView, QueryError> {
         let topology = &self.topology();
-        let involves = |row: &PgRow, disks: &BTreeSet<DiskId>| row.holders().any(|(_, d)| disks.contains(&d));
+        let involves =
+            |row: &PgRow, disks: &BTreeSet<DiskId>| row.holders().any(|(_, d)| disks.contains(&d));
         let missing = |what: String| Err(RpcError::not_found(what).into());
         match of {
             GradesOf::Disk(disk) if !topology.disks.contains_key(disk) => missing(disk.to_string()),
@@ -78,7 +85,10 @@ impl State {
                     _ => BTreeSet::new(),
                 };
                 let (topology, parts) = self.parts(|_, row| involves(row, &disks))?;
-                let lost = disks.first().and_then(|d| topology.disks.get(d)).map(|d| d.node.clone());
+                let lost = disks
+                    .first()
+                    .and_then(|d| topology.disks.get(d))
+                    .map(|d| d.node.clone());
                 let without = count(&topology, &parts, &with(silent, &disks));
                 Ok(view(count(&topology, &parts, silent), without, lost))
             }
@@ -92,7 +102,10 @@ impl State {
             GradesOf::Group(pool, pg) => {
                 let rows = topology.pools.get(pool).map_or(0, |t| t.rows.len());
                 if pg.0 as usize >= rows {
-                    return missing(format!("placement group {} of pool number {}", pg.0, pool.0));
+                    return missing(format!(
+                        "placement group {} of pool number {}",
+                        pg.0, pool.0
+                    ));
                 }
                 let (topology, parts) = self.parts(|key, _| key == (*pool, *pg))?;
                 Ok(worst_loss(&topology, &parts, silent))
@@ -114,7 +127,9 @@ impl State {
     ) -> Result<QueryReply, QueryError> {
         let numbers = first..first.saturating_add(GROUPS_PER_PAGE);
         let (topology, parts) = self.parts(|key, _| key.0 == pool && numbers.contains(&key.1.0))?;
-        let each = parts.chunks(1).map(|part| worst_loss(&topology, part, silent));
+        let each = parts
+            .chunks(1)
+            .map(|part| worst_loss(&topology, part, silent));
         Ok(QueryReply::Groups(each.collect()))
     }
 
@@ -132,8 +147,16 @@ impl State {
                 let key = (pool, PgId(number as u32));
                 if wanted(key, row) {
                     let chunks = derived.groups.get(&key).copied().unwrap_or(0);
-                    let ticketed = ticketed.remove(&key).unwrap_or_default().into_values().collect();
-                    parts.push(GroupTickets { key, chunks, ticketed });
+                    let ticketed = ticketed
+                        .remove(&key)
+                        .unwrap_or_default()
+                        .into_values()
+                        .collect();
+                    parts.push(GroupTickets {
+                        key,
+                        chunks,
+                        ticketed,
+                    });
                 }
             }
         }
@@ -149,7 +172,10 @@ impl State {
     ) -> Result<(Arc<Topology>, Vec<GroupTickets>), StoreError> {
         let derived = self.read();
         let mut groups: BTreeMap<PgKey, BTreeSet<ChunkId>> = BTreeMap::new();
-        for (pool, chunk) in pools.iter().flat_map(|pool| chunks.iter().map(move |chunk| (*pool, chunk))) {
+        for (pool, chunk) in pools
+            .iter()
+            .flat_map(|pool| chunks.iter().map(move |chunk| (*pool, chunk)))
+        {
             if let Some((key, _)) = derived.topology.row_of(pool, chunk) {
                 groups.entry(key).or_default().insert(*chunk);
             }
@@ -157,26 +183,47 @@ impl State {
         let mut ticketed = self.ticketed(&derived)?;
         let part = |(key, chunks): (PgKey, BTreeSet<ChunkId>)| {
             let tickets = ticketed.remove(&key).unwrap_or_default().into_iter();
-            let ticketed =
-                tickets.filter(|(chunk, _)| chunks.contains(chunk)).map(|(_, slots)| slots).collect();
-            GroupTickets { key, chunks: chunks.len() as u64, ticketed }
+            let ticketed = tickets
+                .filter(|(chunk, _)| chunks.contains(chunk))
+                .map(|(_, slots)| slots)
+                .collect();
+            GroupTickets {
+                key,
+                chunks: chunks.len() as u64,
+                ticketed,
+            }
         };
-        Ok((derived.topology.clone(), groups.into_iter().map(part).collect()))
+        Ok((
+            derived.topology.clone(),
+            groups.into_iter().map(part).collect(),
+        ))
     }
 
     fn ticketed(&self, derived: &Derived) -> Result<Ticketed, StoreError> {
         let topology = &derived.topology;
         let mut ticketed = Ticketed::new();
         each(&*self.store, keys::TICKETS, |key, value| {
-            let Some((disk, pool, chunk)) = keys::parse_ticket(key) else { return Ok(()) };
+            let Some((disk, pool, chunk)) = keys::parse_ticket(key) else {
+                return Ok(());
+            };
             let ticket: wmall_proto::chunk::Ticket = decode(value)?;
-            let Some((group, row)) = topology.row_of(pool, &chunk) else { return Ok(()) };
+            let Some((group, row)) = topology.row_of(pool, &chunk) else {
+                return Ok(());
+            };
             // A ticket of a move source matters only if that source is the one that counts for the slot.
             let slot = usize::from(ticket.slot);
-            let speaks =
-                || row.vouching_source(slot).filter(|_| row.dirty_at[slot].is_some()).map(|s| s.disk);
+            let speaks = || {
+                row.vouching_source(slot)
+                    .filter(|_| row.dirty_at[slot].is_some())
+                    .map(|s| s.disk)
+            };
             if row.slots.get(slot) == Some(&disk) || speaks() == Some(disk) {
-                ticketed.entry(group).or_default().entry(chunk).or_default().push(ticket.slot);
+                ticketed
+                    .entry(group)
+                    .or_default()
+                    .entry(chunk)
+                    .or_default()
+                    .push(ticket.slot);
             }
             Ok(())
         })?;
@@ -185,7 +232,12 @@ impl State {
 }
 
 fn disks_of(topology: &Topology, node: &NodeName) -> BTreeSet<DiskId> {
-    topology.disks.values().filter(|d| d.node == *node).map(|d| d.id).collect()
+    topology
+        .disks
+        .values()
+        .filter(|d| d.node == *node)
+        .map(|d| d.id)
+        .collect()
 }
 
 fn with(silent: &UnavailableDisks, disks: &BTreeSet<DiskId>) -> UnavailableDisks {
@@ -198,7 +250,11 @@ fn count<'a>(
     silent: &UnavailableDisks,
 ) -> GradeCounts {
     let places = Places::new(topology, silent);
-    tally(parts.into_iter().filter_map(|part| facts(topology, &places, part)))
+    tally(
+        parts
+            .into_iter()
+            .filter_map(|part| facts(topology, &places, part)),
+    )
 }
 
 /// Builds the grading input for one placement group. Returns `None` if the group is not in the cluster map.
@@ -215,12 +271,21 @@ fn facts(topology: &Topology, places: &Places, part: &GroupTickets) -> Option<Gr
 }
 
 fn view(now: GradeCounts, without: GradeCounts, lost: Option<NodeName>) -> GradesView {
-    GradesView { now, without, lost, chunks: now.total() }
+    GradesView {
+        now,
+        without,
+        lost,
+        chunks: now.total(),
+    }
 }
 
 /// Returns the current grades, and the grades after the worst loss of a single node. The worst loss leaves
 /// the most chunks lost or unavailable, then the most in danger.
-fn worst_loss(topology: &Topology, parts: &[GroupTickets], silent: &UnavailableDisks) -> GradesView {
+fn worst_loss(
+    topology: &Topology,
+    parts: &[GroupTickets],
+    silent: &UnavailableDisks,
+) -> GradesView {
     let now = count(topology, parts, silent);
     let row = |part: &GroupTickets| topology.row(part.key);
     let badness = |c: &GradeCounts| (c.lost + c.unavailable, c.danger, c.warning);
@@ -230,15 +295,18 @@ fn worst_loss(topology: &Topology, parts: &[GroupTickets], silent: &UnavailableD
         if disks.iter().all(|d| silent.contains(d)) {
             continue;
         }
-        let is_on_it =
-            |p: &&GroupTickets| row(p).is_some_and(|r| r.holders().any(|(_, d)| disks.contains(&d)));
+        let is_on_it = |p: &&GroupTickets| {
+            row(p).is_some_and(|r| r.holders().any(|(_, d)| disks.contains(&d)))
+        };
         let on_it: Vec<&GroupTickets> = parts.iter().filter(is_on_it).collect();
         if on_it.is_empty() {
             continue;
         }
         let before = count(topology, on_it.iter().copied(), silent);
         let mut without = count(topology, on_it, &with(silent, &disks));
-        Grade::ALL.into_iter().for_each(|g| without.add(g, now.get(g).saturating_sub(before.get(g))));
+        Grade::ALL
+            .into_iter()
+            .for_each(|g| without.add(g, now.get(g).saturating_sub(before.get(g))));
         if badness(&without) > badness(&worst.without) {
             worst = view(now, without, Some(node.clone()));
         }

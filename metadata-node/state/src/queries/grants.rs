@@ -30,7 +30,9 @@ impl State {
     /// Returns the current key, if grants are enforced. Read it before the scopes that a grant depends on, so that a
     /// grant based on earlier scopes has an earlier key.
     pub fn grant_key(&self) -> Result<Option<GrantKey>, StoreError> {
-        let ready = self.grant_policy()?.filter(|policy| policy.cursor.is_none());
+        let ready = self
+            .grant_policy()?
+            .filter(|policy| policy.cursor.is_none());
         Ok(ready.and_then(|policy| Some(GrantKey::derive(&policy.secret?, policy.epoch))))
     }
 
@@ -49,7 +51,9 @@ impl State {
     pub fn enforcement(&self) -> Result<Enforcement, StoreError> {
         Ok(match self.grant_policy()? {
             None => Enforcement::Off,
-            Some(Policy { cursor: Some(_), .. }) => Enforcement::Indexing,
+            Some(Policy {
+                cursor: Some(_), ..
+            }) => Enforcement::Indexing,
             Some(_) => Enforcement::On,
         })
     }
@@ -58,7 +62,9 @@ impl State {
     /// on all buckets.
     pub fn is_readable(&self, file: &FileId, scopes: &[Scope]) -> Result<bool, StoreError> {
         for scope in scopes {
-            let Some(bucket) = &scope.bucket else { return Ok(true) };
+            let Some(bucket) = &scope.bucket else {
+                return Ok(true);
+            };
             if self.refers(bucket, "", file)? {
                 return Ok(true);
             }
@@ -69,8 +75,9 @@ impl State {
     /// Returns whether a public bucket refers to the file; with `as_object`, only a current object counts.
     pub fn is_published(&self, file: &FileId, as_object: bool) -> Result<bool, StoreError> {
         let kind = if as_object { "o" } else { "" };
-        let publishes =
-            |bucket: &BucketName| Ok(self.counts_as_public(bucket)? && self.refers(bucket, kind, file)?);
+        let publishes = |bucket: &BucketName| {
+            Ok(self.counts_as_public(bucket)? && self.refers(bucket, kind, file)?)
+        };
         Ok(!self.is_access_held()? && self.any_bucket(file, publishes)?)
     }
 
@@ -114,7 +121,8 @@ impl State {
         let mut after = None::<Vec<u8>>;
         for _ in 0..MAX_BUCKETS {
             let next = self.store.scan(&prefix, after.as_deref(), 1)?.pop();
-            let Some(bucket) = next.and_then(|(key, _)| keys::bucket_in(&key[prefix.len() - 1..])) else {
+            let Some(bucket) = next.and_then(|(key, _)| keys::bucket_in(&key[prefix.len() - 1..]))
+            else {
                 break;
             };
             if condition(&bucket)? {
@@ -127,16 +135,25 @@ impl State {
 
     /// Returns the chunks of one grant, starting at the number `first`. The manifest blocks follow the last chunk.
     pub fn chunks_to_grant(&self, file: &FileId, first: u64) -> Result<Vec<ChunkId>, QueryError> {
-        let (StoredFile { record, lists }, wanted) = (self.stored_file(file)?, GRANT_CHUNKS as usize);
+        let (StoredFile { record, lists }, wanted) =
+            (self.stored_file(file)?, GRANT_CHUNKS as usize);
         let mut chunks = self.file_page(file, first)?.chunks;
         chunks.truncate(wanted);
         let Some(skipped) = (first + chunks.len() as u64).checked_sub(record.chunk_count()) else {
             return Ok(chunks);
         };
         if wmall_manifest::has_blocks(record.size, record.chunk_size) {
-            for list in lists.iter().skip(skipped as usize).take(wanted - chunks.len()) {
-                let ids =
-                    self.store.get(&keys::list(*list))?.as_deref().map(decode::<Vec<ChunkId>>).transpose()?;
+            for list in lists
+                .iter()
+                .skip(skipped as usize)
+                .take(wanted - chunks.len())
+            {
+                let ids = self
+                    .store
+                    .get(&keys::list(*list))?
+                    .as_deref()
+                    .map(decode::<Vec<ChunkId>>)
+                    .transpose()?;
                 chunks.extend(ids.and_then(|mut ids| ids.pop()));
             }
         }
@@ -145,7 +162,12 @@ impl State {
 
     /// Returns whether deletion is held after a restore, and each chunk is unknown or was found only by a rebuild.
     pub fn are_lost(&self, chunks: &[ChunkId]) -> Result<bool, StoreError> {
-        let rebuilt_at = self.store.get(keys::REBUILT_AT)?.as_deref().map(decode::<u64>).transpose()?;
+        let rebuilt_at = self
+            .store
+            .get(keys::REBUILT_AT)?
+            .as_deref()
+            .map(decode::<u64>)
+            .transpose()?;
         for pool in self.topology().pools.keys() {
             for chunk in chunks {
                 let record = self

@@ -62,10 +62,24 @@ impl State {
         for &group in &groups {
             let next = self.list_group(&derived, (disk, group), listing.after, &mut pieces)?;
             if next.is_some() {
-                return Ok(Response::Missing { pieces, next, groups, dirty, epoch, as_of });
+                return Ok(Response::Missing {
+                    pieces,
+                    next,
+                    groups,
+                    dirty,
+                    epoch,
+                    as_of,
+                });
             }
         }
-        Ok(Response::Missing { pieces, next: None, groups, dirty, epoch, as_of })
+        Ok(Response::Missing {
+            pieces,
+            next: None,
+            groups,
+            dirty,
+            epoch,
+            as_of,
+        })
     }
 
     /// Appends the disk's missing pieces of one placement group to `pieces`, starting after `after`. Returns
@@ -77,16 +91,23 @@ impl State {
         after: Option<&IdPage>,
         pieces: &mut Vec<MissingPiece>,
     ) -> Result<Option<IdPage>, StoreError> {
-        let Some(table) = derived.topology.pools.get(&pool) else { return Ok(None) };
+        let Some(table) = derived.topology.pools.get(&pool) else {
+            return Ok(None);
+        };
         let (low, high) = pg.range(table.pool.pg_bits);
         if after.is_some_and(|a| (a.pool, a.chunk) >= (pool, high)) {
             return Ok(None);
         }
         let row = table.rows.get(pg.0 as usize);
-        let Some((row, slot)) = row.and_then(|row| Some((row, row.slot_of(disk)?))) else { return Ok(None) };
+        let Some((row, slot)) = row.and_then(|row| Some((row, row.slot_of(disk)?))) else {
+            return Ok(None);
+        };
         let dirty = row.dirty_at[usize::from(slot)].is_some();
         let (prefix, key) = match dirty {
-            true => (keys::chunks(pool), Box::new(move |chunk: &ChunkId| keys::chunk(pool, chunk)) as KeyOf),
+            true => (
+                keys::chunks(pool),
+                Box::new(move |chunk: &ChunkId| keys::chunk(pool, chunk)) as KeyOf,
+            ),
             false => (
                 keys::tickets_of(disk),
                 Box::new(move |chunk: &ChunkId| keys::ticket(disk, pool, chunk)) as KeyOf,
@@ -98,7 +119,9 @@ impl State {
         loop {
             let page = self.store.scan(&prefix, Some(&from), PAGE)?;
             for (found, value) in &page {
-                let Some(chunk) = found.last_chunk::<32>().copied().map(ChunkId) else { continue };
+                let Some(chunk) = found.last_chunk::<32>().copied().map(ChunkId) else {
+                    continue;
+                };
                 if found.as_slice() > key(&high).as_slice() {
                     return Ok(None);
                 }
@@ -109,7 +132,14 @@ impl State {
                 if let Some(record) = record {
                     let (length, row_version) = (record.length, row.version);
                     let digests = self.digests(pool, &chunk)?;
-                    pieces.push(MissingPiece { pool, chunk, length, slot, row_version, digests });
+                    pieces.push(MissingPiece {
+                        pool,
+                        chunk,
+                        length,
+                        slot,
+                        row_version,
+                        digests,
+                    });
                 }
                 if pieces.len() >= PAGE {
                     return Ok(Some(IdPage { pool, chunk }));
@@ -128,23 +158,34 @@ type KeyOf = Box<dyn Fn(&ChunkId) -> Vec<u8>>;
 
 /// Selects the placement groups that a disk should backfill next: those that can tolerate the fewest further
 /// losses. Groups that cannot be read at the moment come last. The result is sorted by key.
-fn most_urgent(derived: &Derived, disk: DiskId, exclude: &[PgKey], silent: &UnavailableDisks) -> Vec<PgKey> {
+fn most_urgent(
+    derived: &Derived,
+    disk: DiskId,
+    exclude: &[PgKey],
+    silent: &UnavailableDisks,
+) -> Vec<PgKey> {
     let topology = &derived.topology;
-    let (exclude, places): (BTreeSet<&PgKey>, _) = (exclude.iter().collect(), Places::new(topology, silent));
+    let (exclude, places): (BTreeSet<&PgKey>, _) =
+        (exclude.iter().collect(), Places::new(topology, silent));
     let mut owed: Vec<(usize, PgKey, u64)> = groups_of(topology, disk)
         .into_iter()
         .filter(|group| !exclude.contains(group))
         .filter_map(|group| {
             let pieces = missing_piece_count(derived, disk, group)?;
-            Some((tolerable_losses((topology, &places), disk, group, silent), group, pieces))
+            Some((
+                tolerable_losses((topology, &places), disk, group, silent),
+                group,
+                pieces,
+            ))
         })
         .collect();
     owed.sort_unstable();
     let first = owed.first().map(|(losses, ..)| *losses);
     let (mut groups, mut pieces, mut bytes) = (Vec::new(), 0, 0u64);
     for (losses, group, more) in owed {
-        let full =
-            groups.len() == LISTING_MAX_GROUPS || pieces >= LISTING_MAX_PIECES || bytes >= LISTING_MAX_BYTES;
+        let full = groups.len() == LISTING_MAX_GROUPS
+            || pieces >= LISTING_MAX_PIECES
+            || bytes >= LISTING_MAX_BYTES;
         if Some(losses) != first || full {
             break;
         }
@@ -174,14 +215,22 @@ fn tolerable_losses(
     group: PgKey,
     silent: &UnavailableDisks,
 ) -> usize {
-    let Some(table) = topology.pools.get(&group.0) else { return usize::MAX };
-    let Some(row) = table.rows.get(group.1.0 as usize) else { return usize::MAX };
+    let Some(table) = topology.pools.get(&group.0) else {
+        return usize::MAX;
+    };
+    let Some(row) = table.rows.get(group.1.0 as usize) else {
+        return usize::MAX;
+    };
     let own = row.slot_of(disk).map(usize::from);
     // The disk's own slot is clean, but it does not count for the chunks that have tickets.
     let ticketed = own.filter(|slot| row.dirty_at[*slot].is_none());
     let facts = places.row_facts(row);
     let live = |slot: &usize| facts[*slot].state == PieceState::Live && Some(*slot) != ticketed;
-    let answers = |slot: &usize| row.sources[*slot].iter().any(|source| !silent.contains(&source.disk));
+    let answers = |slot: &usize| {
+        row.sources[*slot]
+            .iter()
+            .any(|source| !silent.contains(&source.disk))
+    };
     let slots = || 0..row.slots.len();
     let needed = table.pool.scheme.needed();
     let readable = slots().filter(|slot| live(slot) || answers(slot)).count();

@@ -27,7 +27,8 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::status::Mute;
 use wmall_proto::{
-    BucketName, ChunkId, DiskId, ErrorCode, FileId, ObjectName, PgId, PoolId, Role, RpcError, Topology,
+    BucketName, ChunkId, DiskId, ErrorCode, FileId, ObjectName, PgId, PoolId, Role, RpcError,
+    Topology,
 };
 
 use crate::derived::{Counters, Derived};
@@ -61,29 +62,50 @@ pub type UnavailableDisks = BTreeSet<DiskId>;
 /// Estimates the size in bytes of `pieces` pieces of a pool. Uses the pool's average piece size, since chunks
 /// are spread evenly by hash.
 pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
-    let Some(table) = derived.topology.pools.get(&pool) else { return 0 };
-    let (scheme, counters) =
-        (table.pool.scheme, derived.counters.pools.get(&pool).copied().unwrap_or_default());
+    let Some(table) = derived.topology.pools.get(&pool) else {
+        return 0;
+    };
+    let (scheme, counters) = (
+        table.pool.scheme,
+        derived
+            .counters
+            .pools
+            .get(&pool)
+            .copied()
+            .unwrap_or_default(),
+    );
     let bytes = u128::from(scheme.stored_bytes(counters.bytes)) * u128::from(pieces);
     let all = u128::from(counters.chunks.max(1)) * scheme.width() as u128;
     // A non-zero number of pieces must not round down to zero bytes.
-    u64::try_from(bytes / all).unwrap_or(u64::MAX).max(u64::from(pieces > 0))
+    u64::try_from(bytes / all)
+        .unwrap_or(u64::MAX)
+        .max(u64::from(pieces > 0))
 }
 
 /// Decodes a stored object. `base` is the key prefix of its bucket's objects.
 fn object_entry(base: &[u8], (key, value): &Pair) -> Result<ObjectEntry, StoreError> {
     let name = ObjectName::new(String::from_utf8_lossy(&key[base.len()..]));
-    Ok(ObjectEntry { name: name.map_err(|e| StoreError(e.to_string()))?, record: decode(value)? })
+    Ok(ObjectEntry {
+        name: name.map_err(|e| StoreError(e.to_string()))?,
+        record: decode(value)?,
+    })
 }
 
 fn tokens(derived: &Derived, of_gateways: bool) -> QueryReply {
-    let tokens = derived.join_tokens.values().filter(|token| (token.role == Role::Gateway) == of_gateways);
+    let tokens = derived
+        .join_tokens
+        .values()
+        .filter(|token| (token.role == Role::Gateway) == of_gateways);
     QueryReply::Tokens(tokens.cloned().collect())
 }
 
 impl State {
     /// Runs a query. `silent` is the set of disks to treat as unavailable.
-    pub fn query(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
+    pub fn query(
+        &self,
+        query: &Query,
+        silent: &UnavailableDisks,
+    ) -> Result<QueryReply, QueryError> {
         let answer = match query {
             Query::MovePlan(request, cursor) => self.plan_move(request, cursor),
             Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, silent),
@@ -104,14 +126,27 @@ impl State {
                 page => page?,
             })),
             Query::Object { bucket, name } => self.object(bucket, name),
-            Query::Objects { bucket, prefix, after, limit } => {
-                self.objects(bucket, prefix, after.as_ref(), *limit)
-            }
-            Query::Delimited { bucket, prefix, delimiter, after, limit } => {
-                self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit)
-            }
+            Query::Objects {
+                bucket,
+                prefix,
+                after,
+                limit,
+            } => self.objects(bucket, prefix, after.as_ref(), *limit),
+            Query::Delimited {
+                bucket,
+                prefix,
+                delimiter,
+                after,
+                limit,
+            } => self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit),
             Query::Described(bucket, name) => self.described(bucket, name),
-            Query::Tagged { bucket, prefix, delimiter, after, limit } => {
+            Query::Tagged {
+                bucket,
+                prefix,
+                delimiter,
+                after,
+                limit,
+            } => {
                 let listing = match delimiter.as_str() {
                     "" => self.objects(bucket, prefix, after.as_ref(), *limit),
                     _ => self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit),
@@ -120,10 +155,17 @@ impl State {
             }
             Query::Public(bucket) => self.is_public(bucket).map(QueryReply::Public),
             Query::Keys(after) => self.access_keys(after.as_ref()),
-            Query::Multiparts { bucket, prefix, after } => self.multiparts(bucket, prefix, after.as_ref()),
-            Query::Parts { bucket, upload, after, limit } => {
-                self.multipart_parts(bucket, upload, *after, *limit)
-            }
+            Query::Multiparts {
+                bucket,
+                prefix,
+                after,
+            } => self.multiparts(bucket, prefix, after.as_ref()),
+            Query::Parts {
+                bucket,
+                upload,
+                after,
+                limit,
+            } => self.multipart_parts(bucket, upload, *after, *limit),
             Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
             // Clients that cannot encrypt send this query before they upload anything.
             Query::Bucket(name) if self.store.get(&keys::keyring(name))?.is_some() => {
@@ -134,37 +176,56 @@ impl State {
             }
             Query::Bucket(name) => Ok(QueryReply::Bucket(self.bucket(name)?)),
             Query::Keyring(name) => {
-                let keyring = self.store.get(&keys::keyring(name))?.as_deref().map(decode).transpose()?;
+                let keyring = self
+                    .store
+                    .get(&keys::keyring(name))?
+                    .as_deref()
+                    .map(decode)
+                    .transpose()?;
                 Ok(QueryReply::Keyring(self.bucket(name)?, keyring))
             }
             Query::Chunk(id) => self.chunk_views(&derived, id, silent),
-            Query::Trash { bucket, prefix, after, limit } => {
-                self.trash(bucket, prefix, after.as_ref(), *limit)
-            }
+            Query::Trash {
+                bucket,
+                prefix,
+                after,
+                limit,
+            } => self.trash(bucket, prefix, after.as_ref(), *limit),
             Query::Tokens => Ok(tokens(&derived, false)),
             Query::GatewayTokens => Ok(tokens(&derived, true)),
             Query::Versions(listing) => self.versions(&derived.topology, listing),
             Query::Versioning(bucket) => self.versioning(bucket),
-            Query::Sharing(bucket) => self.bucket(bucket).and(Ok(QueryReply::Sharing(self.sharing(bucket)?))),
+            Query::Sharing(bucket) => self
+                .bucket(bucket)
+                .and(Ok(QueryReply::Sharing(self.sharing(bucket)?))),
             Query::Document(bucket, kind) => self.document(bucket, *kind),
             Query::Permits(bucket, ..) => self.bucket(bucket).map(|_| QueryReply::WouldSucceed),
             Query::PartFile(bucket, upload, number) => self.part_file(bucket, upload, *number),
             Query::Users { after, limit } => {
                 let after = after.as_ref().map(keys::user);
                 let (pairs, more) = self.page(keys::USERS, after.as_deref(), *limit)?;
-                let users = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
+                let users = pairs
+                    .iter()
+                    .map(|(_, value)| decode(value))
+                    .collect::<Result<_, _>>()?;
                 Ok(QueryReply::Users { users, more })
             }
             Query::Audit { first, limit } => {
                 let after = first.checked_sub(1).map(keys::act);
                 let (pairs, more) = self.page(keys::ACTS, after.as_deref(), *limit)?;
-                let lines = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
+                let lines = pairs
+                    .iter()
+                    .map(|(_, value)| decode(value))
+                    .collect::<Result<_, _>>()?;
                 Ok(QueryReply::Audit { lines, more })
             }
             Query::Events { first, limit } => {
                 let after = first.checked_sub(1).map(keys::event);
                 let (pairs, more) = self.page(keys::EVENTS, after.as_deref(), *limit)?;
-                let events = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
+                let events = pairs
+                    .iter()
+                    .map(|(_, value)| decode(value))
+                    .collect::<Result<_, _>>()?;
                 Ok(QueryReply::Events { events, more })
             }
             Query::Lifecycle(bucket) => self.lifecycle(bucket).map(QueryReply::Lifecycle),
@@ -186,13 +247,16 @@ impl State {
             | Query::MovePlan(..)
             | Query::Layout
             | Query::Grades(_)
-            | Query::Groups { .. } => {
-                Err(RpcError::new(wmall_proto::ErrorCode::NotLeader, "only the leader can answer this query")
-                    .into())
-            }
+            | Query::Groups { .. } => Err(RpcError::new(
+                wmall_proto::ErrorCode::NotLeader,
+                "only the leader can answer this query",
+            )
+            .into()),
             Query::Known { pool, chunk } => {
                 let record = self.chunk_record(*pool, chunk)?;
-                Ok(QueryReply::Known(record.is_some_and(|r| r.condemned.is_none())))
+                Ok(QueryReply::Known(
+                    record.is_some_and(|r| r.condemned.is_none()),
+                ))
             }
         }
     }
@@ -206,14 +270,27 @@ impl State {
     pub fn file_page(&self, id: &FileId, first: u64) -> Result<FilePage, QueryError> {
         const CHUNKS: u64 = MAX_CHUNKS_PER_COMMIT as u64;
         let StoredFile { record, lists } = self.stored_file(id)?;
-        let list = usize::try_from(first / CHUNKS).ok().and_then(|page| lists.get(page));
-        let stored = list.map(|list| self.store.get(&keys::list(*list))).transpose()?.flatten();
+        let list = usize::try_from(first / CHUNKS)
+            .ok()
+            .and_then(|page| lists.get(page));
+        let stored = list
+            .map(|list| self.store.get(&keys::list(*list)))
+            .transpose()?
+            .flatten();
         let mut chunks: Vec<ChunkId> = stored.map(|b| decode(&b)).transpose()?.unwrap_or_default();
         // The stored list ends with a manifest block, which is not one of the file's chunks.
-        let in_list = record.chunk_count().saturating_sub(first / CHUNKS * CHUNKS).min(CHUNKS);
+        let in_list = record
+            .chunk_count()
+            .saturating_sub(first / CHUNKS * CHUNKS)
+            .min(CHUNKS);
         chunks.truncate(in_list as usize);
         chunks.drain(..((first % CHUNKS) as usize).min(chunks.len()));
-        Ok(FilePage { id: *id, record, first, chunks })
+        Ok(FilePage {
+            id: *id,
+            record,
+            first,
+            chunks,
+        })
     }
 
     fn object(&self, bucket: &BucketName, name: &ObjectName) -> Result<QueryReply, QueryError> {
@@ -222,15 +299,25 @@ impl State {
         let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
         let record: ObjectRecord = decode(&stored.ok_or_else(missing)?)?;
         let file = self.file_page(&record.file, 0)?;
-        let pool = crate::file_pools::pool_to_read(&crate::txn::Txn::new(&*self.store), &file, &settings)?;
+        let pool =
+            crate::file_pools::pool_to_read(&crate::txn::Txn::new(&*self.store), &file, &settings)?;
         Ok(QueryReply::Object { record, pool, file })
     }
 
     fn bucket(&self, name: &BucketName) -> Result<Bucket, QueryError> {
         let stored = self.store.get(&keys::bucket(name))?;
-        let missing = || RpcError::new(ErrorCode::NotFound, format!("{} named {name}", Mark::NO_BUCKET));
+        let missing = || {
+            RpcError::new(
+                ErrorCode::NotFound,
+                format!("{} named {name}", Mark::NO_BUCKET),
+            )
+        };
         let bucket: Bucket = decode(&stored.ok_or_else(missing)?)?;
-        if bucket.removing { Err(missing().into()) } else { Ok(bucket) }
+        if bucket.removing {
+            Err(missing().into())
+        } else {
+            Ok(bucket)
+        }
     }
 
     /// Returns a page of buckets, skipping those that are being removed. The page is always full if more
@@ -255,7 +342,12 @@ impl State {
 
     /// Returns up to `limit` pairs whose keys have the prefix `start` and sort after `after`, and whether
     /// more follow.
-    fn page(&self, start: &[u8], after: Option<&[u8]>, limit: u32) -> Result<(Vec<Pair>, bool), StoreError> {
+    fn page(
+        &self,
+        start: &[u8],
+        after: Option<&[u8]>,
+        limit: u32,
+    ) -> Result<(Vec<Pair>, bool), StoreError> {
         let limit = limit.clamp(1, MAX_LISTING) as usize;
         let mut pairs = self.store.scan(start, after, limit + 1)?;
         let more = pairs.len() > limit;
@@ -276,7 +368,10 @@ impl State {
         start.extend_from_slice(prefix.as_bytes());
         let after = after.map(|name| keys::object(bucket, name));
         let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
-        let entries = pairs.iter().map(|pair| object_entry(&base, pair)).collect::<Result<_, _>>()?;
+        let entries = pairs
+            .iter()
+            .map(|pair| object_entry(&base, pair))
+            .collect::<Result<_, _>>()?;
         Ok(QueryReply::Objects { entries, more })
     }
 
@@ -296,7 +391,11 @@ impl State {
         for (key, value) in pairs {
             let damaged = || StoreError("the key of a noncurrent version is corrupt".into());
             let (_, name, version) = keys::parse_trash(&key).ok_or_else(damaged)?;
-            entries.push(TrashEntry { name, version, record: decode(&value)? });
+            entries.push(TrashEntry {
+                name,
+                version,
+                record: decode(&value)?,
+            });
         }
         Ok(QueryReply::Trash { entries, more })
     }
@@ -328,7 +427,9 @@ impl State {
         silent: &UnavailableDisks,
     ) -> Result<Option<ChunkView>, StoreError> {
         let topology = &derived.topology;
-        let Some((_, row)) = topology.row_of(pool, id) else { return Ok(None) };
+        let Some((_, row)) = topology.row_of(pool, id) else {
+            return Ok(None);
+        };
         let places = Places::new(topology, silent);
         let mut facts = places.row_facts(row);
         let mut pieces = Vec::new();
@@ -337,7 +438,9 @@ impl State {
             // for later ones.
             let dirty = row.dirty_at[slot].is_some();
             let source = row.vouching_source(slot).filter(|_| dirty);
-            let speaks = source.filter(|s| record.committed_at <= s.since).map(|s| s.disk);
+            let speaks = source
+                .filter(|s| record.committed_at <= s.since)
+                .map(|s| s.disk);
             let own = row.slots[slot];
             for disk in [Some(own), source.map(|s| s.disk)].into_iter().flatten() {
                 if self.store.get(&keys::ticket(disk, pool, id))?.is_some() {
@@ -349,15 +452,31 @@ impl State {
                 None => vec![(own, fact.state)],
             };
             for (disk, state) in speaking {
-                let Some(info) = topology.disks.get(&disk) else { continue };
+                let Some(info) = topology.disks.get(&disk) else {
+                    continue;
+                };
                 let (node, incarnation) = (info.node.clone(), info.incarnation);
-                pieces.push(PieceView { slot: slot as u8, disk, node, incarnation, state });
+                pieces.push(PieceView {
+                    slot: slot as u8,
+                    disk,
+                    node,
+                    incarnation,
+                    state,
+                });
             }
         }
         let scheme = topology.pools[&pool].pool.scheme;
         let grade = grade(scheme, places.satisfies_zone_rule(row), &facts);
         let digests = self.digests(pool, id)?;
-        Ok(Some(ChunkView { pool, id: *id, record, row_version: row.version, digests, pieces, grade }))
+        Ok(Some(ChunkView {
+            pool,
+            id: *id,
+            record,
+            row_version: row.version,
+            digests,
+            pieces,
+            grade,
+        }))
     }
 
     /// Returns the state of every placement group, as input for the repair planner.
@@ -380,7 +499,11 @@ impl State {
                     key,
                     row_version: row.version,
                     needed: scheme.needed(),
-                    slot_bytes: piece_bytes(&derived, pool, derived.groups.get(&key).copied().unwrap_or(0)),
+                    slot_bytes: piece_bytes(
+                        &derived,
+                        pool,
+                        derived.groups.get(&key).copied().unwrap_or(0),
+                    ),
                     slots: facts.iter().enumerate().map(slot).collect(),
                 });
             }
@@ -393,12 +516,20 @@ impl State {
         let (derived, mut all) = (self.read(), BTreeMap::<DiskId, [u64; 3]>::new());
         for (&group, chunks) in &derived.groups {
             let (pool, _) = group;
-            let Some((row, table)) = derived.topology.row(group).zip(derived.topology.pools.get(&pool))
+            let Some((row, table)) = derived
+                .topology
+                .row(group)
+                .zip(derived.topology.pools.get(&pool))
             else {
                 continue;
             };
             let class = (table.pool.scheme.width() - table.pool.scheme.needed()).min(2);
-            for (disk, _) in row.slots.iter().zip(&row.dirty_at).filter(|(_, dirty)| dirty.is_none()) {
+            for (disk, _) in row
+                .slots
+                .iter()
+                .zip(&row.dirty_at)
+                .filter(|(_, dirty)| dirty.is_none())
+            {
                 let missing = derived.tickets.get(&(*disk, group)).copied().unwrap_or(0);
                 all.entry(*disk).or_default()[class] +=
                     piece_bytes(&derived, pool, chunks.saturating_sub(missing.into()));
@@ -424,7 +555,12 @@ impl State {
 
     /// Returns the health mutes that are in effect at `now_ms`.
     pub fn mutes(&self, now_ms: u64) -> Vec<Mute> {
-        self.read().mutes.values().filter(|m| m.until_ms > now_ms).cloned().collect()
+        self.read()
+            .mutes
+            .values()
+            .filter(|m| m.until_ms > now_ms)
+            .cloned()
+            .collect()
     }
 
     /// Returns the usage samples for the capacity forecast, oldest first.

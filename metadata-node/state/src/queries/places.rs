@@ -35,17 +35,30 @@ impl Places {
         let mut nodes: BTreeMap<&NodeName, (usize, usize)> = BTreeMap::new();
         for (number, node) in topology.nodes.values().enumerate() {
             let next = zones.len();
-            nodes.insert(&node.name, (number, *zones.entry(&node.zone).or_insert(next)));
+            nodes.insert(
+                &node.name,
+                (number, *zones.entry(&node.zone).or_insert(next)),
+            );
         }
-        let end = topology.disks.last_key_value().map_or(0, |(disk, _)| disk.0 as usize + 1);
+        let end = topology
+            .disks
+            .last_key_value()
+            .map_or(0, |(disk, _)| disk.0 as usize + 1);
         let (mut disks, mut weighty) = (vec![None; end], BTreeSet::new());
         for disk in topology.disks.values() {
             let at = nodes.get(&disk.node).copied();
-            let state = if silent.contains(&disk.id) { PieceState::Suspect } else { PieceState::Live };
+            let state = if silent.contains(&disk.id) {
+                PieceState::Suspect
+            } else {
+                PieceState::Live
+            };
             disks[disk.id.0 as usize] = Some(Place { at, state });
             weighty.extend(at.filter(|_| disk.weight > 0).map(|(_, zone)| zone));
         }
-        Self { disks, zones: weighty.len() }
+        Self {
+            disks,
+            zones: weighty.len(),
+        }
     }
 
     fn of(&self, disk: DiskId) -> Option<Place> {
@@ -53,7 +66,8 @@ impl Places {
     }
 
     fn state(&self, disk: DiskId) -> PieceState {
-        self.of(disk).map_or(PieceState::Missing, |place| place.state)
+        self.of(disk)
+            .map_or(PieceState::Missing, |place| place.state)
     }
 
     /// Returns the state of each piece of a chunk in this replica set, assuming that the chunk has no repair
@@ -78,12 +92,18 @@ impl Places {
                 (Some(_), None) => PieceState::Missing,
             }
         };
-        (0..row.slots.len()).map(|slot| PieceFact { state: state(slot) }).collect()
+        (0..row.slots.len())
+            .map(|slot| PieceFact { state: state(slot) })
+            .collect()
     }
 
     /// Returns whether a replica set satisfies the zone rule for the current number of zones.
     pub(crate) fn satisfies_zone_rule(&self, row: &PgRow) -> bool {
-        let places: Vec<_> = row.slots.iter().filter_map(|disk| self.of(*disk)?.at).collect();
+        let places: Vec<_> = row
+            .slots
+            .iter()
+            .filter_map(|disk| self.of(*disk)?.at)
+            .collect();
         ZoneRule::new(places.len(), self.zones).keeps_places(&places)
     }
 }

@@ -19,18 +19,22 @@ impl State {
         let (range, topology) = (&claim.range, &derived.topology);
         let within = |chunk: &ChunkId| range.low <= *chunk && *chunk <= range.high;
         let settled = |chunk: &ChunkId| {
-            let row =
-                topology.row_of(range.pool, chunk).map(|(key, row)| (key, row, row.slot_of(claim.disk)));
+            let row = topology
+                .row_of(range.pool, chunk)
+                .map(|(key, row)| (key, row, row.slot_of(claim.disk)));
             match row {
                 Some((key, row, Some(slot))) => {
                     let slot = usize::from(slot);
-                    row.dirty_at[slot].is_none().then(|| (key, row.sources[slot].is_empty()))
+                    row.dirty_at[slot]
+                        .is_none()
+                        .then(|| (key, row.sources[slot].is_empty()))
                 }
                 _ => None,
             }
         };
         // The range must lie within one placement group, in which the disk has a clean slot.
-        let (Some((group, true)), Some((last, _))) = (settled(&range.low), settled(&range.high)) else {
+        let (Some((group, true)), Some((last, _))) = (settled(&range.low), settled(&range.high))
+        else {
             return Ok(RangeVerdict::NotNow);
         };
         let news = derived.feed.items_after(claim.feed);
@@ -47,7 +51,10 @@ impl State {
         if group != last || changed {
             return Ok(RangeVerdict::NotNow);
         }
-        let ticketed = derived.tickets.get(&(claim.disk, group)).is_some_and(|n| *n > 0);
+        let ticketed = derived
+            .tickets
+            .get(&(claim.disk, group))
+            .is_some_and(|n| *n > 0);
         let (mut sum, mut listed) = (RangeSum::default(), Vec::new());
         let prefix = keys::chunks(range.pool);
         let mut after = crate::keys::below(&keys::chunk(range.pool, &range.low));
@@ -56,12 +63,20 @@ impl State {
             let Some((end, _)) = page.last() else { break };
             after.clone_from(end);
             for (key, _) in &page {
-                let id = key.get(prefix.len()..).and_then(|id| <[u8; 32]>::try_from(id).ok()).map(ChunkId);
+                let id = key
+                    .get(prefix.len()..)
+                    .and_then(|id| <[u8; 32]>::try_from(id).ok())
+                    .map(ChunkId);
                 let Some(id) = id else { continue };
                 if id > range.high {
                     break 'pages;
                 }
-                if ticketed && self.store.get(&keys::ticket(claim.disk, range.pool, &id))?.is_some() {
+                if ticketed
+                    && self
+                        .store
+                        .get(&keys::ticket(claim.disk, range.pool, &id))?
+                        .is_some()
+                {
                     continue;
                 }
                 sum.add(&id);

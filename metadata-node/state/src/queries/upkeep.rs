@@ -11,7 +11,8 @@ use wmall_proto::capacity::UsageSample;
 use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::health::MirrorStatus;
 use wmall_proto::lifecycle::{
-    Cursor, Destination, LifecycleRule, MoveJob, MovePlan, MoveRequest, Selection, Standing, deciding_rule,
+    Cursor, Destination, LifecycleRule, MoveJob, MovePlan, MoveRequest, Selection, Standing,
+    deciding_rule,
 };
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::QueryReply;
@@ -56,7 +57,11 @@ pub enum RuleKind {
 impl RuleKind {
     /// Returns the kind of a rule.
     pub fn of(rule: &LifecycleRule) -> Self {
-        if rule.destination().is_some() { Self::Move } else { Self::Expire }
+        if rule.destination().is_some() {
+            Self::Move
+        } else {
+            Self::Expire
+        }
     }
 }
 
@@ -71,7 +76,11 @@ fn shared_prefix(rules: &[LifecycleRule]) -> &str {
     let first = rules.first().map_or("", |rule| &rule.objects.prefix);
     let mut candidates = (0..=first.len()).rev().filter_map(|end| first.get(..end));
     candidates
-        .find(|prefix| rules.iter().all(|rule| rule.objects.prefix.starts_with(prefix)))
+        .find(|prefix| {
+            rules
+                .iter()
+                .all(|rule| rule.objects.prefix.starts_with(prefix))
+        })
         .unwrap_or_default()
 }
 
@@ -83,7 +92,9 @@ impl State {
 
     /// Returns the mirrors that have reported.
     pub fn mirrors(&self) -> Result<Vec<MirrorStatus>, StoreError> {
-        Ok(Txn::new(&*self.store).values::<Vec<_>>(keys::MIRRORS)?.concat())
+        Ok(Txn::new(&*self.store)
+            .values::<Vec<_>>(keys::MIRRORS)?
+            .concat())
     }
 
     /// Returns the lifecycle rules of all buckets.
@@ -91,7 +102,9 @@ impl State {
         let pairs = self.store.scan(keys::LIFECYCLES, None, usize::MAX)?;
         pairs
             .iter()
-            .filter_map(|(key, value)| keys::bucket_in(&key[1..]).map(|bucket| Ok((bucket, decode(value)?))))
+            .filter_map(|(key, value)| {
+                keys::bucket_in(&key[1..]).map(|bucket| Ok((bucket, decode(value)?)))
+            })
             .collect()
     }
 
@@ -107,7 +120,9 @@ impl State {
         let mut sum = 0;
         for sample in &mut samples {
             sample.needed_bytes = sample.needed_bytes.saturating_add_signed(sum);
-            sum += freed.get(&keys::freed(sample.at_ms)).map_or(Ok(0), |value| decode::<i64>(value))?;
+            sum += freed
+                .get(&keys::freed(sample.at_ms))
+                .map_or(Ok(0), |value| decode::<i64>(value))?;
         }
         Ok(samples)
     }
@@ -130,17 +145,28 @@ impl State {
             let room = MAX_LISTING as usize - pairs.len();
             if room > 0 && base.first() >= cursor.0.first() {
                 let after = Some(&cursor.0[..]).filter(|after| after.starts_with(&base));
-                pairs.extend(self.store.scan(&[&base, prefix.as_bytes()].concat(), after, room)?);
+                pairs.extend(
+                    self.store
+                        .scan(&[&base, prefix.as_bytes()].concat(), after, room)?,
+                );
             }
         }
         let mut versions = Vec::with_capacity(pairs.len());
         for pair @ (key, value) in &pairs {
             if key.starts_with(&keys::objects(name)) {
                 let entry = object_entry(&keys::objects(name), pair)?;
-                versions.push(Version { name: entry.name, item: Item::Current, record: Some(entry.record) });
+                versions.push(Version {
+                    name: entry.name,
+                    item: Item::Current,
+                    record: Some(entry.record),
+                });
             } else if key.starts_with(&keys::multiparts_of(bucket.made_at)) {
                 let Multipart { name, id } = decode(value)?;
-                versions.push(Version { name, item: Item::Upload(id), record: None });
+                versions.push(Version {
+                    name,
+                    item: Item::Upload(id),
+                    record: None,
+                });
             } else if let Some((_, object, number)) = keys::parse_trash(key) {
                 if key.starts_with(&keys::trash_of(name)) {
                     versions.push(Version {
@@ -148,12 +174,27 @@ impl State {
                         item: Item::Numbered(number),
                         record: Some(decode::<TrashRecord>(value)?.object),
                     });
-                } else if let HistoryEntry { number, marker_ms: Some(_), .. } = decode(value)? {
-                    versions.push(Version { name: object, item: Item::Numbered(number), record: None });
+                } else if let HistoryEntry {
+                    number,
+                    marker_ms: Some(_),
+                    ..
+                } = decode(value)?
+                {
+                    versions.push(Version {
+                        name: object,
+                        item: Item::Numbered(number),
+                        record: None,
+                    });
                 }
             }
         }
-        Ok((versions, pairs.into_iter().nth(MAX_LISTING as usize - 1).map(|(key, _)| Cursor(key))))
+        Ok((
+            versions,
+            pairs
+                .into_iter()
+                .nth(MAX_LISTING as usize - 1)
+                .map(|(key, _)| Cursor(key)),
+        ))
     }
 
     /// Returns the move of a version's file, unless nothing would change. A file with several names also stays if the
@@ -168,9 +209,12 @@ impl State {
         let topology = self.topology();
         let pool = check_destination(&topology, bucket, to)?;
         let txn = Txn::new(&*self.store);
-        let Some(ObjectRecord { file: id, .. }) = version.record else { return Ok(None) };
-        let Some(StoredFile { mut record, .. }) =
-            txn.get::<StoredFile>(&keys::file(&id))?.filter(|file| file.record.pools != [pool])
+        let Some(ObjectRecord { file: id, .. }) = version.record else {
+            return Ok(None);
+        };
+        let Some(StoredFile { mut record, .. }) = txn
+            .get::<StoredFile>(&keys::file(&id))?
+            .filter(|file| file.record.pools != [pool])
         else {
             return Ok(None);
         };
@@ -180,20 +224,35 @@ impl State {
         record.pools.extend(&added);
         let left = match (record.references, record.pin) {
             // This needs no index, so it is also right in a dry run on a cluster that has none yet.
-            (1, wmall_proto::file::Pin::None) => {
-                record.pools.iter().copied().filter(|other| *other != pool).collect()
+            (1, wmall_proto::file::Pin::None) => record
+                .pools
+                .iter()
+                .copied()
+                .filter(|other| *other != pool)
+                .collect(),
+            _ if before.is_some_and(|before| before != pool && later.contains(&before)) => {
+                return Ok(None);
             }
-            _ if before.is_some_and(|before| before != pool && later.contains(&before)) => return Ok(None),
             _ => unneeded_pools(&txn, &id, &record, &placed)?,
         };
-        let is_settled = added.is_empty() && left.is_empty() && before.unwrap_or(bucket.pool) == pool;
+        let is_settled =
+            added.is_empty() && left.is_empty() && before.unwrap_or(bucket.pool) == pool;
         let plan = MovePlan {
             objects: 1,
             bytes: record.size,
             needed_bytes: space_in(&topology, &added, record.size),
             released_bytes: space_in(&topology, &left, record.size),
         };
-        Ok((!is_settled).then(|| (id, DueMove { name: version.name, to: to.clone(), plan })))
+        Ok((!is_settled).then(|| {
+            (
+                id,
+                DueMove {
+                    name: version.name,
+                    to: to.clone(),
+                    plan,
+                },
+            )
+        }))
     }
 
     /// Returns the next files of a move that was requested at `at_ms`.
@@ -207,20 +266,32 @@ impl State {
         check_destination(&self.topology(), &bucket, &request.to)?;
         let (versions, next) = self.items(&bucket, &request.objects.prefix, cursor)?;
         let is_whole = request.objects == Selection::default();
-        let mut page = DuePage { bucket: bucket.made_at, next, ..DuePage::default() };
+        let mut page = DuePage {
+            bucket: bucket.made_at,
+            next,
+            ..DuePage::default()
+        };
         for version in versions {
             if is_whole
                 || version.record.as_ref().is_some_and(|record| {
-                    record.modified_ms.saturating_add(request.objects.older_than_ms) <= at_ms
+                    record
+                        .modified_ms
+                        .saturating_add(request.objects.older_than_ms)
+                        <= at_ms
                 })
             {
-                page.moves.extend(self.due_move(&bucket, version, &request.to, &[])?);
+                page.moves
+                    .extend(self.due_move(&bucket, version, &request.to, &[])?);
             }
         }
         Ok(page)
     }
 
-    pub(super) fn plan_move(&self, request: &MoveRequest, cursor: &Cursor) -> Result<QueryReply, QueryError> {
+    pub(super) fn plan_move(
+        &self,
+        request: &MoveRequest,
+        cursor: &Cursor,
+    ) -> Result<QueryReply, QueryError> {
         let page = self.due_by_request(request, self.clock().now_ms, cursor)?;
         let mut plan = MovePlan::default();
         page.moves.values().for_each(|due| plan += due.plan);
@@ -240,25 +311,45 @@ impl State {
         let topology = self.topology();
         let mut rules = self.lifecycle(name)?;
         rules.sort_by_key(|rule| (rule.age_ms(&bucket.rules), rule.objects.prefix.len()));
-        let pool_of = |rule: &LifecycleRule| Some(topology.pool_named(&rule.destination()?.pool)?.id);
+        let pool_of =
+            |rule: &LifecycleRule| Some(topology.pool_named(&rule.destination()?.pool)?.id);
         let (versions, next) = self.items(&bucket, shared_prefix(&rules), cursor)?;
-        let mut page = DuePage { bucket: bucket.made_at, next, ..DuePage::default() };
+        let mut page = DuePage {
+            bucket: bucket.made_at,
+            next,
+            ..DuePage::default()
+        };
         let txn = Txn::new(&*self.store);
-        let moves = Vec::from_iter(rules.iter().filter(|rule| rule.destination().is_some()).cloned());
+        let moves = Vec::from_iter(
+            rules
+                .iter()
+                .filter(|rule| rule.destination().is_some())
+                .cloned(),
+        );
         let keeps_expired = txn.versioning(name)?.is_enabled();
         for version in versions {
-            let Some(candidate) = txn.candidate(name, &rules, &version.name, version.item)? else { continue };
-            let size = candidate.size.filter(|_| candidate.standing != Standing::Removed).unwrap_or(0);
+            let Some(candidate) = txn.candidate(name, &rules, &version.name, version.item)? else {
+                continue;
+            };
+            let size = candidate
+                .size
+                .filter(|_| candidate.standing != Standing::Removed)
+                .unwrap_or(0);
             let mut space = space_in(&topology, &[bucket.pool], size);
             let frees = |rule: &&LifecycleRule| {
                 rule.destination().is_some() || !(keeps_expired && version.item == Item::Current)
             };
             for rule in rules.iter().filter(frees) {
-                let Some(due_ms) = rule.due_ms(&bucket.rules, &candidate).filter(|_| space > 0) else {
+                let Some(due_ms) = rule.due_ms(&bucket.rules, &candidate).filter(|_| space > 0)
+                else {
                     continue;
                 };
                 let after = space_in(&topology, pool_of(rule).as_slice(), size);
-                let delay_ms = if after == 0 { bucket.rules.undelete_ms } else { 0 };
+                let delay_ms = if after == 0 {
+                    bucket.rules.undelete_ms
+                } else {
+                    0
+                };
                 page.savings.add(
                     now_ms.saturating_sub(candidate.written_ms),
                     (due_ms - candidate.written_ms).saturating_add(delay_ms),
@@ -267,9 +358,15 @@ impl State {
                 space = after;
             }
             let is_locked = txn.is_locked(&bucket, &version.name, version.item, now_ms)?;
-            let deciding =
-                deciding_rule(if is_locked { &moves } else { &rules }, &bucket.rules, &candidate, now_ms);
-            let Some(rule) = deciding.filter(|rule| RuleKind::of(rule) == kind) else { continue };
+            let deciding = deciding_rule(
+                if is_locked { &moves } else { &rules },
+                &bucket.rules,
+                &candidate,
+                now_ms,
+            );
+            let Some(rule) = deciding.filter(|rule| RuleKind::of(rule) == kind) else {
+                continue;
+            };
             let Some(to) = rule.destination() else {
                 page.expired.push((version.name, version.item));
                 continue;
@@ -280,7 +377,8 @@ impl State {
                     .filter(|other| other.objects.older_than_ms >= rule.objects.older_than_ms)
                     .filter_map(pool_of),
             );
-            page.moves.extend(self.due_move(&bucket, version, to, &later)?);
+            page.moves
+                .extend(self.due_move(&bucket, version, to, &later)?);
         }
         Ok(page)
     }

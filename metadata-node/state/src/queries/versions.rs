@@ -9,7 +9,8 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::QueryReply;
 use wmall_proto::rpc::batch::ResolvedObject;
 use wmall_proto::versions::{
-    FoundVersion, Properties, VersionEntry, VersionId, VersionInfo, VersionKind, VersionListing, VersionRef,
+    FoundVersion, Properties, VersionEntry, VersionId, VersionInfo, VersionKind, VersionListing,
+    VersionRef,
 };
 use wmall_proto::{FileId, ObjectName, PoolName, RpcError, Topology};
 
@@ -33,7 +34,11 @@ enum Scanned {
 
 impl Scanned {
     fn number(&self) -> u64 {
-        if let Self::Earlier(entry) = self { entry.number } else { u64::MAX }
+        if let Self::Earlier(entry) = self {
+            entry.number
+        } else {
+            u64::MAX
+        }
     }
 }
 
@@ -46,8 +51,12 @@ fn moved_to(
     if topology.pools.len() < 2 {
         return Ok(None);
     }
-    let pool = placement(txn, file)?.remove(&bucket.made_at).filter(|pool| *pool != bucket.pool);
-    Ok(pool.and_then(|pool| topology.pools.get(&pool)).map(|table| table.pool.name.clone()))
+    let pool = placement(txn, file)?
+        .remove(&bucket.made_at)
+        .filter(|pool| *pool != bucket.pool);
+    Ok(pool
+        .and_then(|pool| topology.pools.get(&pool))
+        .map(|table| table.pool.name.clone()))
 }
 
 fn common<'a>(listing: &VersionListing, name: &'a ObjectName) -> Option<&'a str> {
@@ -58,25 +67,41 @@ fn common<'a>(listing: &VersionListing, name: &'a ObjectName) -> Option<&'a str>
 /// Returns the position after a version, or after its common prefix.
 fn position(listing: &VersionListing, name: &ObjectName, number: u64) -> After {
     // UTF-8 never contains 0xff.
-    let name =
-        common(listing, name).map_or(name.as_str().into(), |prefix| [prefix.as_bytes(), &[0xff]].concat());
+    let name = common(listing, name).map_or(name.as_str().into(), |prefix| {
+        [prefix.as_bytes(), &[0xff]].concat()
+    });
     After { name, number }
 }
 
 impl State {
     /// Looks up a version.
-    pub fn inspect(&self, wanted: &VersionRef, with_parts: bool) -> Result<FoundVersion, QueryError> {
+    pub fn inspect(
+        &self,
+        wanted: &VersionRef,
+        with_parts: bool,
+    ) -> Result<FoundVersion, QueryError> {
         let derived = self.read();
         let bucket = self.bucket(&wanted.bucket)?;
         let txn = Txn::new(&*self.store);
-        let version =
-            match txn.locate(wanted)?.ok_or_else(|| RpcError::not_found(format!("object {wanted}")))? {
-                Located::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
-                Located::Version(version) => version,
-            };
+        let version = match txn
+            .locate(wanted)?
+            .ok_or_else(|| RpcError::not_found(format!("object {wanted}")))?
+        {
+            Located::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
+            Located::Version(version) => version,
+        };
         let expiry = txn.expiry(&bucket, &wanted.name, &version)?;
-        let StoredVersion { key, record, labels, .. } = version;
-        let parts = if with_parts { txn.get(&keys::layout(&key))?.unwrap_or_default() } else { Vec::new() };
+        let StoredVersion {
+            key,
+            record,
+            labels,
+            ..
+        } = version;
+        let parts = if with_parts {
+            txn.get(&keys::layout(&key))?.unwrap_or_default()
+        } else {
+            Vec::new()
+        };
         let info = VersionInfo {
             id: txn.shown_id(&bucket.name, labels.id)?,
             properties: Properties {
@@ -90,7 +115,15 @@ impl State {
         let file = self.file_page(&record.file, 0)?;
         let pool = pool_to_read(&txn, &file, &bucket)?;
         let attributes = txn.get(&keys::attributes(&key))?;
-        Ok(FoundVersion::Object(Box::new(ResolvedObject { record, pool, file, attributes }), info))
+        Ok(FoundVersion::Object(
+            Box::new(ResolvedObject {
+                record,
+                pool,
+                file,
+                attributes,
+            }),
+            info,
+        ))
     }
 
     /// Returns the next `count` versions in the order of the listing.
@@ -103,17 +136,24 @@ impl State {
         let base = keys::objects(&listing.bucket);
         let cursor = after.map(|after| [&base[..], &after.name].concat());
         let mut found = Vec::new();
-        for pair in self.store.scan(&[&base, listing.prefix.as_bytes()].concat(), cursor.as_deref(), count)? {
+        for pair in self.store.scan(
+            &[&base, listing.prefix.as_bytes()].concat(),
+            cursor.as_deref(),
+            count,
+        )? {
             let object = object_entry(&base, &pair)?;
             found.push((object.name, Scanned::Current(object.record)));
         }
         if listing.with_history {
             let base = keys::histories(&listing.bucket);
-            let cursor =
-                after.map(|after| [&base[..], &after.name, &[0], &(!after.number).to_be_bytes()].concat());
-            for (key, value) in
-                self.store.scan(&[&base, listing.prefix.as_bytes()].concat(), cursor.as_deref(), count)?
-            {
+            let cursor = after.map(|after| {
+                [&base[..], &after.name, &[0], &(!after.number).to_be_bytes()].concat()
+            });
+            for (key, value) in self.store.scan(
+                &[&base, listing.prefix.as_bytes()].concat(),
+                cursor.as_deref(),
+                count,
+            )? {
                 let (_, name, _) = keys::parse_trash(&key)
                     .ok_or_else(|| StoreError("the key of a version is corrupt".into()))?;
                 found.push((name, Scanned::Earlier(decode(&value)?)));
@@ -139,18 +179,33 @@ impl State {
             let number = match listing.after_version {
                 None => 0,
                 Some(VersionId::Number(number)) => number,
-                Some(VersionId::Null) => txn.get(&keys::null_entry(&bucket.name, name))?.unwrap_or(u64::MAX),
+                Some(VersionId::Null) => txn
+                    .get(&keys::null_entry(&bucket.name, name))?
+                    .unwrap_or(u64::MAX),
             };
             after = Some(position(listing, name, number));
             entries.extend(
                 promoted(&txn, listing, name, number)?
-                    .map(|record| entry(&txn, topology, &bucket, name.clone(), Scanned::Current(record)))
+                    .map(|record| {
+                        entry(
+                            &txn,
+                            topology,
+                            &bucket,
+                            name.clone(),
+                            Scanned::Current(record),
+                        )
+                    })
                     .transpose()?,
             );
         }
-        let mut step = if listing.delimiter.is_empty() { limit + 1 } else { 2 };
+        let mut step = if listing.delimiter.is_empty() {
+            limit + 1
+        } else {
+            2
+        };
         while entries.len() <= limit {
-            let found = self.scan_versions(listing, after.as_ref(), step.min(limit + 1 - entries.len()))?;
+            let found =
+                self.scan_versions(listing, after.as_ref(), step.min(limit + 1 - entries.len()))?;
             if found.is_empty() {
                 break;
             }
@@ -193,7 +248,11 @@ fn promoted(
         VersionId::Number(current) => Some(current),
         VersionId::Null => txn.get(&keys::null_entry(&listing.bucket, name))?,
     };
-    if position.is_some_and(|current| current < number) { txn.get(&key) } else { Ok(None) }
+    if position.is_some_and(|current| current < number) {
+        txn.get(&key)
+    } else {
+        Ok(None)
+    }
 }
 
 fn entry(
@@ -207,28 +266,48 @@ fn entry(
         Scanned::Earlier(entry) => txn.locate_entry(&bucket.name, &name, entry)?,
         Scanned::Current(record) => {
             let key = keys::object(&bucket.name, &name);
-            Located::Version(StoredVersion { labels: txn.labels(&key)?, key, record, entry: None })
+            Located::Version(StoredVersion {
+                labels: txn.labels(&key)?,
+                key,
+                record,
+                entry: None,
+            })
         }
     };
     Ok(match located {
         Located::Marker(marker) => {
             let latest = txn.locate(&VersionRef::latest(&bucket.name, &name))?;
-            let is_latest = matches!(latest, Some(Located::Marker(latest)) if latest.number == marker.number);
+            let is_latest =
+                matches!(latest, Some(Located::Marker(latest)) if latest.number == marker.number);
             VersionEntry {
                 name,
                 version: marker.id,
                 is_latest,
-                kind: VersionKind::DeleteMarker { modified_ms: marker.marker_ms.unwrap_or(0) },
+                kind: VersionKind::DeleteMarker {
+                    modified_ms: marker.marker_ms.unwrap_or(0),
+                },
             }
         }
-        Located::Version(StoredVersion { key, record, labels, entry }) => {
+        Located::Version(StoredVersion {
+            key,
+            record,
+            labels,
+            entry,
+        }) => {
             let kind = VersionKind::Object {
-                etag: txn.get::<Attributes>(&keys::attributes(&key))?.map(|attributes| attributes.etag),
+                etag: txn
+                    .get::<Attributes>(&keys::attributes(&key))?
+                    .map(|attributes| attributes.etag),
                 lock: labels.lock.with_bucket(&bucket.rules, &record),
                 moved_to: moved_to(txn, topology, bucket, &record.file)?,
                 record,
             };
-            VersionEntry { name, version: labels.id, is_latest: entry.is_none(), kind }
+            VersionEntry {
+                name,
+                version: labels.id,
+                is_latest: entry.is_none(),
+                kind,
+            }
         }
     })
 }

@@ -32,8 +32,12 @@ impl References {
         self.lists.expect((list, length), 1);
         let known = self.pool_sets.iter().position(|set| set == pools);
         let set = known.unwrap_or(self.pool_sets.len());
-        self.pool_sets.extend(known.is_none().then(|| pools.to_vec()));
-        let page = self.pools_of_lists.entry(list / PAGE).or_insert_with(|| Box::new([0; PAGE as usize]));
+        self.pool_sets
+            .extend(known.is_none().then(|| pools.to_vec()));
+        let page = self
+            .pools_of_lists
+            .entry(list / PAGE)
+            .or_insert_with(|| Box::new([0; PAGE as usize]));
         page[(list % PAGE) as usize] = (set + 1) as u16;
         if let Some(ids) = self.unowned.remove(&list) {
             self.count_chunks(set, &ids);
@@ -59,16 +63,25 @@ impl References {
     }
 
     pub(super) fn differences(&self, is_indexed: bool) -> Vec<String> {
-        let mut all = self.names.differences("names that point to file", FileId::to_string);
+        let mut all = self
+            .names
+            .differences("names that point to file", FileId::to_string);
         if is_indexed {
-            all.extend(self.indexed.differences("index entries of file", FileId::to_string));
+            all.extend(
+                self.indexed
+                    .differences("index entries of file", FileId::to_string),
+            );
         }
         all.extend(
-            self.lists.differences("records of chunk list", |(list, length)| {
-                format!("{list} with {length} chunks")
-            }),
+            self.lists
+                .differences("records of chunk list", |(list, length)| {
+                    format!("{list} with {length} chunks")
+                }),
         );
-        all.extend(self.chunks.differences("references to chunk", |(_, id)| id.to_string()));
+        all.extend(
+            self.chunks
+                .differences("references to chunk", |(_, id)| id.to_string()),
+        );
         all
     }
 }

@@ -16,7 +16,10 @@ pub(super) struct Tally<K> {
 
 impl<K> Default for Tally<K> {
     fn default() -> Self {
-        Self { named: Some(BTreeMap::new()), fingerprint: 0 }
+        Self {
+            named: Some(BTreeMap::new()),
+            fingerprint: 0,
+        }
     }
 }
 
@@ -33,7 +36,9 @@ impl<K: Ord + Encode> Tally<K> {
         let hash = blake3::hash(&wmall_proto::codec::encode(&key));
         let weight = u128::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]));
         let difference = u128::from(expected).wrapping_sub(counted.into());
-        self.fingerprint = self.fingerprint.wrapping_add(weight.wrapping_mul(difference));
+        self.fingerprint = self
+            .fingerprint
+            .wrapping_add(weight.wrapping_mul(difference));
         self.named.take_if(|named| named.len() >= MAX_NAMED);
         if let Some(named) = &mut self.named {
             let sums = named.entry(key).or_default();
@@ -48,10 +53,15 @@ impl<K: Ord + Encode> Tally<K> {
                 (self.fingerprint != 0).then(|| format!("{what}s: at least one count is wrong")),
             );
         };
-        let differing = named.iter().filter(|(_, [expected, counted])| expected != counted);
+        let differing = named
+            .iter()
+            .filter(|(_, [expected, counted])| expected != counted);
         differing
             .map(|(key, [expected, counted])| {
-                format!("{what} {}: expected {expected}, but counted {counted}", name(key))
+                format!(
+                    "{what} {}: expected {expected}, but counted {counted}",
+                    name(key)
+                )
             })
             .collect()
     }
@@ -70,7 +80,10 @@ mod tests {
             assert!(tally.differences("key", usize::to_string).is_empty());
             tally.expect(3, 1);
             tally.count(4);
-            assert_eq!(tally.differences("key", usize::to_string).len(), if keys == 10 { 2 } else { 1 });
+            assert_eq!(
+                tally.differences("key", usize::to_string).len(),
+                if keys == 10 { 2 } else { 1 }
+            );
         }
     }
 }

@@ -11,8 +11,15 @@ use super::*;
 
 /// Builds an operator action that adds one audit record each time it takes effect.
 fn act(request: RequestId) -> Envelope {
-    let by = Some(Actor { role: Role::Admin, name: NodeName::new("ops").unwrap() });
-    Envelope { request: Some(request), by, command: Command::Note { act: "x".into() } }
+    let by = Some(Actor {
+        role: Role::Admin,
+        name: NodeName::new("ops").unwrap(),
+    });
+    Envelope {
+        request: Some(request),
+        by,
+        command: Command::Note { act: "x".into() },
+    }
 }
 
 /// Requests younger than this many milliseconds never expire, however full the cache is.
@@ -25,9 +32,19 @@ fn now_ms(m: &Machine) -> u64 {
 fn reloaded(m: &Machine, max_bytes: usize) -> Machine {
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.load(m.pairs().into_iter().map(Ok)).unwrap();
-    assert_eq!(state.read().answers.requests(), m.state.read().answers.requests());
-    state.write().answers.set_bounds(max_bytes, MIN_CACHE_AGE_MS);
-    Machine { state, index: m.index, ahead_ms: m.ahead_ms }
+    assert_eq!(
+        state.read().answers.requests(),
+        m.state.read().answers.requests()
+    );
+    state
+        .write()
+        .answers
+        .set_bounds(max_bytes, MIN_CACHE_AGE_MS);
+    Machine {
+        state,
+        index: m.index,
+        ahead_ms: m.ahead_ms,
+    }
 }
 
 proptest! {
@@ -85,17 +102,36 @@ proptest! {
 fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
-    let pages = |m: &Machine| m.pairs().keys().filter(|key| key.starts_with(keys::ANSWERS)).count();
-    let (first, second) = (RequestId::new(now_ms(&m), [1; 10]), RequestId::new(now_ms(&m) + 50, [2; 10]));
+    let pages = |m: &Machine| {
+        m.pairs()
+            .keys()
+            .filter(|key| key.starts_with(keys::ANSWERS))
+            .count()
+    };
+    let (first, second) = (
+        RequestId::new(now_ms(&m), [1; 10]),
+        RequestId::new(now_ms(&m) + 50, [2; 10]),
+    );
     m.apply(vec![act(first), act(second)]);
     let acts = m.state.counters().1.acts;
     m.ahead_ms += ANSWERS_KEPT_MS - 10;
-    assert_eq!(m.apply(vec![act(first)]), [Ok(Response::Done)], "the last moment of its answer");
+    assert_eq!(
+        m.apply(vec![act(first)]),
+        [Ok(Response::Done)],
+        "the last moment of its answer"
+    );
     assert_eq!(m.state.counters().1.acts, acts);
     m.ahead_ms += 20;
     let late = m.apply(vec![act(first)]).remove(0).unwrap_err();
-    assert!(late.code == ErrorCode::RequestExpired && !late.hint.is_empty(), "{late:?}");
-    assert_eq!(m.apply(vec![act(second)]), [Ok(Response::Done)], "the other one of its entry");
+    assert!(
+        late.code == ErrorCode::RequestExpired && !late.hint.is_empty(),
+        "{late:?}"
+    );
+    assert_eq!(
+        m.apply(vec![act(second)]),
+        [Ok(Response::Done)],
+        "the other one of its entry"
+    );
     assert_eq!((m.state.counters().1.acts, pages(&m)), (acts, 1));
     m.ahead_ms += 100;
     m.run(Command::Tick).unwrap();
@@ -112,7 +148,11 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
     m.state.write().answers.set_bounds(1100, MIN_CACHE_AGE_MS);
     let note = |request| {
         let command = Command::Note { act: "x".into() };
-        Envelope { request: Some(request), by: None, command }
+        Envelope {
+            request: Some(request),
+            by: None,
+            command,
+        }
     };
     let mut told = Vec::new();
     for n in 0..30 {
@@ -121,14 +161,31 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
     }
     let taken = told.iter().take_while(|told| **told == Ok(())).count();
     assert!((5..20).contains(&taken), "{told:?}");
-    assert!(told[taken..].iter().all(|told| *told == Err(ErrorCode::Busy)), "{told:?}");
+    assert!(
+        told[taken..]
+            .iter()
+            .all(|told| *told == Err(ErrorCode::Busy)),
+        "{told:?}"
+    );
     let other = RequestId::new(now_ms(&m), [99; 10]);
-    assert_eq!(code(m.apply(vec![note(other)]).remove(0)), Err(ErrorCode::Busy), "and not too old");
+    assert_eq!(
+        code(m.apply(vec![note(other)]).remove(0)),
+        Err(ErrorCode::Busy),
+        "and not too old"
+    );
     let operator = RequestId::new(now_ms(&m), [98; 10]);
-    assert_eq!(m.apply(vec![act(operator)]), [Ok(Response::Done)], "operators have a reserve");
+    assert_eq!(
+        m.apply(vec![act(operator)]),
+        [Ok(Response::Done)],
+        "operators have a reserve"
+    );
     m.assert_same_after_reload();
     m.ahead_ms += MIN_CACHE_AGE_MS - 1000;
-    assert_eq!(code(m.apply(vec![note(other)]).remove(0)), Err(ErrorCode::Busy), "they are of late still");
+    assert_eq!(
+        code(m.apply(vec![note(other)]).remove(0)),
+        Err(ErrorCode::Busy),
+        "they are of late still"
+    );
     // Once the future-dated requests are old enough to evict, the cache has space again.
     m.ahead_ms += REQUEST_SKEW_MS + 2000;
     let late = RequestId::new(now_ms(&m), [97; 10]);
@@ -141,9 +198,16 @@ fn a_request_of_the_future_has_to_wait() {
     m.ahead_ms = 1_000_000;
     m.run(Command::Tick).unwrap();
     let request = RequestId::new(now_ms(&m) + REQUEST_SKEW_MS + 100, [1; 10]);
-    assert_eq!(code(m.apply(vec![act(request)]).remove(0)), Err(ErrorCode::Busy));
+    assert_eq!(
+        code(m.apply(vec![act(request)]).remove(0)),
+        Err(ErrorCode::Busy)
+    );
     m.ahead_ms += 200;
-    assert_eq!(m.apply(vec![act(request)]), [Ok(Response::Done)], "the refusal was not kept");
+    assert_eq!(
+        m.apply(vec![act(request)]),
+        [Ok(Response::Done)],
+        "the refusal was not kept"
+    );
 }
 
 /// Members of two releases word their errors differently, and must still evict and reject alike.
@@ -156,11 +220,18 @@ fn cache_decisions_do_not_depend_on_the_wording_of_errors() {
         let encoded = wmall_proto::codec::encode(&Err::<Response, _>(error));
         let decide = |n| {
             cache.insert(n, RequestId::new(n, [0; 10]), &encoded);
-            (cache.check_room(false, level).is_ok(), cache.eviction_cutoff(1000, level))
+            (
+                cache.check_room(false, level).is_ok(),
+                cache.eviction_cutoff(1000, level),
+            )
         };
         (1..50).map(decide).collect::<Vec<_>>()
     };
     let level = wmall_proto::release::FIXED_ERROR_COST;
     assert_eq!(decisions(3, level), decisions(30, level));
-    assert_ne!(decisions(3, level - 1), decisions(30, level - 1), "older members count the actual length");
+    assert_ne!(
+        decisions(3, level - 1),
+        decisions(30, level - 1),
+        "older members count the actual length"
+    );
 }

@@ -10,7 +10,9 @@ use super::*;
 fn history() -> Vec<(LogId, bytes::Bytes)> {
     let mut rng = 11u64;
     let mut roll = |sides: u64| {
-        rng = rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        rng = rng
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (rng >> 33) % sides
     };
     let name = |n: u64| ObjectName::new(format!("n{n}")).unwrap();
@@ -19,7 +21,10 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
         let command = match roll(13) {
             0..=3 => {
                 let slots: &[u8] = if roll(3) == 0 { &[0, 1] } else { &[0, 1, 2] };
-                let mut put = file(vec![chunk(roll(12), slots), chunk(roll(12), slots)], Ack::Quorum);
+                let mut put = file(
+                    vec![chunk(roll(12), slots), chunk(roll(12), slots)],
+                    Ack::Quorum,
+                );
                 if let Command::CommitFile { file, .. } = &mut put {
                     file.object = Some((b(), name(roll(5))));
                 }
@@ -49,7 +54,10 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
                 row_version: 1 + roll(5),
                 reason: wmall_placement::Reason::Lost,
             }]),
-            10 => Command::RecordDisks { down: vec![DiskId(1 + roll(4) as u32)], back: vec![DiskId(1)] },
+            10 => Command::RecordDisks {
+                down: vec![DiskId(1 + roll(4) as u32)],
+                back: vec![DiskId(1)],
+            },
             11 => Command::CloseTickets {
                 disk: DiskId(4),
                 incarnation: Incarnation([4; 16]),
@@ -68,10 +76,20 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
                 used: None,
             }),
         };
-        let by = (n % 3 == 0).then(|| Actor { role: Role::Admin, name: NodeName::new("ops").unwrap() });
-        let item = Envelope { request: Some(RequestId::new(100 + n, [n as u8; 10])), by, command };
+        let by = (n % 3 == 0).then(|| Actor {
+            role: Role::Admin,
+            name: NodeName::new("ops").unwrap(),
+        });
+        let item = Envelope {
+            request: Some(RequestId::new(100 + n, [n as u8; 10])),
+            by,
+            command,
+        };
         let now_ms = 100 + n;
-        let bytes = codec::encode(&Batch { now_ms, items: vec![item] });
+        let bytes = codec::encode(&Batch {
+            now_ms,
+            items: vec![item],
+        });
         entries.push((LogId::new(1, 1, 1000 + n), bytes.into()));
     }
     entries
@@ -85,12 +103,19 @@ fn begun() -> State {
 }
 
 fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    state.store.scan(b"", None, usize::MAX).unwrap().into_iter().collect()
+    state
+        .store
+        .scan(b"", None, usize::MAX)
+        .unwrap()
+        .into_iter()
+        .collect()
 }
 
 fn apply(state: &State, entries: &[(LogId, bytes::Bytes)]) {
     for (id, bytes) in entries {
-        state.apply(vec![(*id, Entry::Commands(bytes.clone()))]).unwrap();
+        state
+            .apply(vec![(*id, Entry::Commands(bytes.clone()))])
+            .unwrap();
     }
 }
 
@@ -111,8 +136,13 @@ fn replay_from_any_entry_reaches_the_same_state() {
         // Applying several entries in one batch gives the same result as applying them one by one.
         let together = begun();
         apply(&together, &entries[..cut]);
-        let rest = entries[cut..].iter().map(|(id, bytes)| (*id, Entry::Commands(bytes.clone())));
+        let rest = entries[cut..]
+            .iter()
+            .map(|(id, bytes)| (*id, Entry::Commands(bytes.clone())));
         together.apply(rest.collect()).unwrap();
-        assert!(pairs(&together) == expected, "one batch after {cut} entries");
+        assert!(
+            pairs(&together) == expected,
+            "one batch after {cut} entries"
+        );
     }
 }

@@ -6,19 +6,30 @@ use super::*;
 
 /// Builds an entry that changes keys throughout the database.
 fn entry(index: u64, n: u64) -> (LogId, Entry) {
-    let mut put = file(vec![chunk(n, &[0, 1]), chunk(n + 1, &[0, 1, 2])], Ack::Quorum);
+    let mut put = file(
+        vec![chunk(n, &[0, 1]), chunk(n + 1, &[0, 1, 2])],
+        Ack::Quorum,
+    );
     if let Command::CommitFile { file, .. } = &mut put {
         file.object = Some((b(), format!("n{}", n % 7).parse().unwrap()));
     }
-    let items = vec![Envelope { request: None, by: None, command: put }];
-    let bytes = codec::encode(&Batch { now_ms: index, items });
+    let items = vec![Envelope {
+        request: None,
+        by: None,
+        command: put,
+    }];
+    let bytes = codec::encode(&Batch {
+        now_ms: index,
+        items,
+    });
     (LogId::new(1, 1, index), Entry::Commands(bytes.into()))
 }
 
 #[test]
 fn dump_stays_consistent_while_entries_are_applied() {
     let mut m = Machine::new();
-    m.commit((0..3000).map(|n| chunk(n, &[0, 1, 2])).collect(), Ack::All).unwrap();
+    m.commit((0..3000).map(|n| chunk(n, &[0, 1, 2])).collect(), Ack::All)
+        .unwrap();
     let (expected, before) = (m.pairs(), m.state.applied());
     let (index, mut count) = (Cell::new(m.index), 0u64);
     let mut dumped = BTreeMap::new();
@@ -33,7 +44,10 @@ fn dump_stays_consistent_while_entries_are_applied() {
         Ok(())
     });
     assert_eq!(applied.unwrap(), before);
-    assert!(dumped == expected, "the dump is not the map of its beginning");
+    assert!(
+        dumped == expected,
+        "the dump is not the map of its beginning"
+    );
     assert_eq!(m.state.read().index(), index.get());
     assert!(m.pairs() != expected);
     let copy = State::open(Box::new(MemoryStore::default())).unwrap();
@@ -50,15 +64,27 @@ fn queries_are_answered_during_a_load() {
     let asked = RefCell::new(0);
     let pairs = pairs.into_iter().map(|pair| {
         // Query from inside the load. The old state is visible until the load completes.
-        assert!(m.state.query(&Query::Chunk(id(2)), &UnavailableDisks::new()).is_ok());
+        assert!(
+            m.state
+                .query(&Query::Chunk(id(2)), &UnavailableDisks::new())
+                .is_ok()
+        );
         assert_eq!(m.state.read().index(), m.index);
         *asked.borrow_mut() += 1;
         Ok(pair)
     });
     m.state.load(pairs).unwrap();
     assert!(asked.into_inner() > 10);
-    assert!(m.state.query(&Query::Chunk(id(2)), &UnavailableDisks::new()).is_err());
-    assert!(m.state.query(&Query::Chunk(id(1)), &UnavailableDisks::new()).is_ok());
+    assert!(
+        m.state
+            .query(&Query::Chunk(id(2)), &UnavailableDisks::new())
+            .is_err()
+    );
+    assert!(
+        m.state
+            .query(&Query::Chunk(id(1)), &UnavailableDisks::new())
+            .is_ok()
+    );
 }
 
 #[test]

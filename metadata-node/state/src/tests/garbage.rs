@@ -9,7 +9,10 @@ use super::*;
 use crate::command::{CondemnedChunk, Due};
 
 pub(super) fn named(chunks: &[u64], name: &str, condition: Condition) -> Command {
-    let mut command = file(chunks.iter().map(|&n| chunk(n, &[0, 1, 2])).collect(), Ack::All);
+    let mut command = file(
+        chunks.iter().map(|&n| chunk(n, &[0, 1, 2])).collect(),
+        Ack::All,
+    );
     if let Command::CommitFile { file, .. } = &mut command {
         file.object = Some((b(), name.parse().unwrap()));
         file.condition = condition;
@@ -26,11 +29,20 @@ pub(super) fn file_of(chunks: &[u64]) -> FileId {
 
 pub(super) fn remove(name: &str, purge: bool) -> Command {
     let (name, condition) = (name.parse().unwrap(), Condition::None);
-    Command::Name(NameCommand::Remove { bucket: b(), name, condition, purge })
+    Command::Name(NameCommand::Remove {
+        bucket: b(),
+        name,
+        condition,
+        purge,
+    })
 }
 
 pub(super) fn restore(name: &str) -> Command {
-    Command::Name(NameCommand::Restore { bucket: b(), name: name.parse().unwrap(), version: None })
+    Command::Name(NameCommand::Restore {
+        bucket: b(),
+        name: name.parse().unwrap(),
+        version: None,
+    })
 }
 
 impl Machine {
@@ -56,7 +68,11 @@ impl Machine {
         let (mut all, mut after) = (Vec::new(), 0);
         loop {
             match self.state.feed((0, after), &[DiskId(1)]).1 {
-                FeedPage::Items { items, position, more } => {
+                FeedPage::Items {
+                    items,
+                    position,
+                    more,
+                } => {
                     all.extend(items);
                     after = position;
                     if !more {
@@ -95,7 +111,11 @@ fn a_recount_finds_what_was_miscounted() {
             auditor.take(key, value).unwrap();
         }
         let troubles = auditor.finish().troubles;
-        assert!(!troubles.is_empty(), "without a pair of kind {}", kind as char);
+        assert!(
+            !troubles.is_empty(),
+            "without a pair of kind {}",
+            kind as char
+        );
     }
 }
 
@@ -117,10 +137,25 @@ fn a_removed_object_can_be_had_back_within_the_grace_and_is_gone_after() {
     m.collect();
     m.recount();
     assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
-    assert_eq!((m.exists(1), m.exists(2), m.exists(3)), (false, true, true), "what another file has stays");
-    assert!(m.feed().contains(&FeedItem::Deleted(PoolChunk { pool: POOL, chunk: id(1) })));
+    assert_eq!(
+        (m.exists(1), m.exists(2), m.exists(3)),
+        (false, true, true),
+        "what another file has stays"
+    );
+    assert!(m.feed().contains(&FeedItem::Deleted(PoolChunk {
+        pool: POOL,
+        chunk: id(1)
+    })));
     assert!(
-        m.state.query(&Query::File { id: file_of(&[1, 2]), first: 0 }, &UnavailableDisks::new()).is_err()
+        m.state
+            .query(
+                &Query::File {
+                    id: file_of(&[1, 2]),
+                    first: 0
+                },
+                &UnavailableDisks::new()
+            )
+            .is_err()
     );
 }
 
@@ -133,10 +168,13 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
     m.recount();
     // The newest version is restored first, and the older one remains.
     m.run(restore("x")).unwrap();
-    let now = |m: &Machine| match m
-        .state
-        .query(&Query::Object { bucket: b(), name: "x".parse().unwrap() }, &UnavailableDisks::new())
-    {
+    let now = |m: &Machine| match m.state.query(
+        &Query::Object {
+            bucket: b(),
+            name: "x".parse().unwrap(),
+        },
+        &UnavailableDisks::new(),
+    ) {
         Ok(QueryReply::Object { record, .. }) => record.file,
         other => panic!("{other:?}"),
     };
@@ -145,8 +183,14 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
     m.run(restore("x")).unwrap();
     assert_eq!(now(&m), file_of(&[1]));
     m.recount();
-    let trash = Query::Trash { bucket: b(), prefix: String::new(), after: None, limit: 10 };
-    let Ok(QueryReply::Trash { entries, .. }) = m.state.query(&trash, &UnavailableDisks::new()) else {
+    let trash = Query::Trash {
+        bucket: b(),
+        prefix: String::new(),
+        after: None,
+        limit: 10,
+    };
+    let Ok(QueryReply::Trash { entries, .. }) = m.state.query(&trash, &UnavailableDisks::new())
+    else {
         panic!()
     };
     assert!(entries.is_empty(), "purged and restored: {entries:?}");
@@ -161,16 +205,25 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
     assert_eq!(seen.len(), 2, "the chunk, and the block of the manifest");
     // A claim without receipts does not revive the chunk; a commit with receipts does.
     let claim = file(vec![chunk(1, &[])], Ack::All);
-    assert_eq!(m.run(claim.clone()).unwrap(), Response::NeedChunks(vec![id(1)]));
+    assert_eq!(
+        m.run(claim.clone()).unwrap(),
+        Response::NeedChunks(vec![id(1)])
+    );
     m.recount();
     m.run(named(&[1], "x", Condition::None)).unwrap();
     m.run(Command::DeleteChunks(seen.clone())).unwrap();
     assert!(m.exists(1), "the proposal came late");
-    assert!(matches!(m.run(claim), Ok(Response::Committed(_))), "and now a claim is as good as a receipt");
+    assert!(
+        matches!(m.run(claim), Ok(Response::Committed(_))),
+        "and now a claim is as good as a receipt"
+    );
     m.recount();
     // The chunk is condemned again by a later entry, so the stale delete command does not apply.
     m.run(remove("x", true)).unwrap();
-    let unpin = NameCommand::Unpin { file: file_of(&[1]), purge: true };
+    let unpin = NameCommand::Unpin {
+        file: file_of(&[1]),
+        purge: true,
+    };
     m.run(Command::Name(unpin)).unwrap();
     m.run(Command::DeleteChunks(seen)).unwrap();
     assert!(m.exists(1));
@@ -185,13 +238,27 @@ fn a_claim_needs_pieces_that_can_be_read() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let other = || file(vec![chunk(1, &[]), chunk(2, &[0, 1, 2])], Ack::All);
     for disk in [1, 2] {
-        m.run(Command::ReportBad { disk: DiskId(disk), chunks: vec![(POOL, id(1))] }).unwrap();
+        m.run(Command::ReportBad {
+            disk: DiskId(disk),
+            chunks: vec![(POOL, id(1))],
+        })
+        .unwrap();
     }
-    assert!(matches!(m.run(other()), Ok(Response::Committed(_))), "one good copy is left");
-    m.run(Command::ReportBad { disk: DiskId(3), chunks: vec![(POOL, id(1))] }).unwrap();
+    assert!(
+        matches!(m.run(other()), Ok(Response::Committed(_))),
+        "one good copy is left"
+    );
+    m.run(Command::ReportBad {
+        disk: DiskId(3),
+        chunks: vec![(POOL, id(1))],
+    })
+    .unwrap();
     let another = file(vec![chunk(1, &[]), chunk(3, &[0, 1, 2])], Ack::All);
     assert_eq!(m.run(another).unwrap(), Response::NeedChunks(vec![id(1)]));
-    assert_eq!(m.run(file(vec![chunk(9, &[])], Ack::All)).unwrap(), Response::NeedChunks(vec![id(9)]));
+    assert_eq!(
+        m.run(file(vec![chunk(9, &[])], Ack::All)).unwrap(),
+        Response::NeedChunks(vec![id(9)])
+    );
     m.recount();
 }
 
@@ -225,13 +292,23 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
     m.run(named(&[1], "x", Condition::Absent)).unwrap();
     let failed = Err(ErrorCode::PreconditionFailed);
     assert_eq!(code(m.run(named(&[2], "x", Condition::Absent))), failed);
-    assert_eq!(code(m.run(named(&[2], "x", Condition::Match(file_of(&[3]))))), failed);
-    assert_eq!(code(m.run(named(&[2], "y", Condition::Match(file_of(&[1]))))), failed);
-    m.run(named(&[2], "x", Condition::Match(file_of(&[1])))).unwrap();
+    assert_eq!(
+        code(m.run(named(&[2], "x", Condition::Match(file_of(&[3]))))),
+        failed
+    );
+    assert_eq!(
+        code(m.run(named(&[2], "y", Condition::Match(file_of(&[1]))))),
+        failed
+    );
+    m.run(named(&[2], "x", Condition::Match(file_of(&[1]))))
+        .unwrap();
     assert!(!m.exists(9));
     m.recount();
     let change = |change| Command::ChangeBucket { name: b(), change };
-    let quota = BucketChange { max_objects: Some(Some(2)), ..BucketChange::default() };
+    let quota = BucketChange {
+        max_objects: Some(Some(2)),
+        ..BucketChange::default()
+    };
     m.run(change(quota)).unwrap();
     let over = Err(ErrorCode::QuotaExceeded);
     assert_eq!(
@@ -242,26 +319,50 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
     m.wait(101);
     m.collect();
     m.run(named(&[4], "y", Condition::None)).unwrap();
-    assert_eq!(code(m.run(named(&[5], "z", Condition::None))), Err(ErrorCode::QuotaExceeded));
+    assert_eq!(
+        code(m.run(named(&[5], "z", Condition::None))),
+        Err(ErrorCode::QuotaExceeded)
+    );
     let quota = BucketChange {
         max_objects: Some(None),
         max_bytes: Some(Some(2 * u64::from(CHUNK))),
         ..BucketChange::default()
     };
     m.run(change(quota)).unwrap();
-    assert_eq!(code(m.run(named(&[5], "z", Condition::None))), Err(ErrorCode::QuotaExceeded));
-    assert_eq!(code(m.run(named(&[5], "y", Condition::None))), over, "what y points to would stay");
+    assert_eq!(
+        code(m.run(named(&[5], "z", Condition::None))),
+        Err(ErrorCode::QuotaExceeded)
+    );
+    assert_eq!(
+        code(m.run(named(&[5], "y", Condition::None))),
+        over,
+        "what y points to would stay"
+    );
     m.run(named(&[4], "y", Condition::None)).unwrap();
     m.run(remove("y", false)).unwrap();
-    assert_eq!(code(m.run(named(&[5], "y", Condition::None))), over, "and so does what was removed");
+    assert_eq!(
+        code(m.run(named(&[5], "y", Condition::None))),
+        over,
+        "and so does what was removed"
+    );
     m.run(restore("y")).unwrap();
     m.run(remove("y", true)).unwrap();
     m.run(named(&[5], "y", Condition::None)).unwrap();
     m.recount();
-    m.run(change(BucketChange { retention_ms: Some(1000), ..BucketChange::default() })).unwrap();
+    m.run(change(BucketChange {
+        retention_ms: Some(1000),
+        ..BucketChange::default()
+    }))
+    .unwrap();
     assert_eq!(code(m.run(remove("x", true))), Err(ErrorCode::Locked));
-    assert_eq!(code(m.run(named(&[6], "x", Condition::None))), Err(ErrorCode::Locked));
-    let shorter = BucketChange { retention_ms: Some(999), ..BucketChange::default() };
+    assert_eq!(
+        code(m.run(named(&[6], "x", Condition::None))),
+        Err(ErrorCode::Locked)
+    );
+    let shorter = BucketChange {
+        retention_ms: Some(999),
+        ..BucketChange::default()
+    };
     assert_eq!(code(m.run(change(shorter))), Err(ErrorCode::Locked));
     m.wait(1000);
     m.run(remove("x", true)).unwrap();
@@ -279,7 +380,11 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
     m.run(part(70)).unwrap();
     m.run(Command::FenceUploads { before_ms: 60 }).unwrap();
     m.run(Command::FenceUploads { before_ms: 40 }).unwrap();
-    assert_eq!(m.state.counters().1.fenced_before_ms, 60, "a fence only rises");
+    assert_eq!(
+        m.state.counters().1.fenced_before_ms,
+        60,
+        "a fence only rises"
+    );
     assert!(m.feed().contains(&FeedItem::Fenced { before_ms: 60 }));
     assert_eq!(code(m.run(part(59))), Err(ErrorCode::UploadFenced));
     let mut late = file(vec![chunk(1, &[0, 1, 2])], Ack::All);
@@ -289,19 +394,48 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
     assert_eq!(code(m.run(late)), Err(ErrorCode::UploadFenced));
     let parts = m.state.fenced_parts(10).unwrap();
     assert_eq!(parts, [(upload(50), POOL, 0)]);
-    m.run(Command::DropParts(vec![(upload(50), POOL, 0), (upload(70), POOL, 0)])).unwrap();
-    assert!(m.state.store.get(&keys::upload_part(&upload(50), POOL, 0)).unwrap().is_none());
-    assert!(m.state.store.get(&keys::upload_part(&upload(70), POOL, 0)).unwrap().is_some());
+    m.run(Command::DropParts(vec![
+        (upload(50), POOL, 0),
+        (upload(70), POOL, 0),
+    ]))
+    .unwrap();
+    assert!(
+        m.state
+            .store
+            .get(&keys::upload_part(&upload(50), POOL, 0))
+            .unwrap()
+            .is_none()
+    );
+    assert!(
+        m.state
+            .store
+            .get(&keys::upload_part(&upload(70), POOL, 0))
+            .unwrap()
+            .is_some()
+    );
     m.assert_same_after_reload();
     m.recount();
     m.release_lists();
     m.recount();
-    let references = |m: &Machine| m.state.chunk_record(POOL, &id(5)).unwrap().unwrap().references;
+    let references = |m: &Machine| {
+        m.state
+            .chunk_record(POOL, &id(5))
+            .unwrap()
+            .unwrap()
+            .references
+    };
     assert_eq!(references(&m), 1, "the part that waits holds it");
     // A part that was sent twice is charged once, and not at all after its upload is fenced.
     m.run(Command::FenceUploads { before_ms: 71 }).unwrap();
-    m.run(Command::DropParts(vec![(upload(70), POOL, 0)])).unwrap();
-    assert!(m.state.store.scan(keys::PART_OWNERS, None, 9).unwrap().is_empty());
+    m.run(Command::DropParts(vec![(upload(70), POOL, 0)]))
+        .unwrap();
+    assert!(
+        m.state
+            .store
+            .scan(keys::PART_OWNERS, None, 9)
+            .unwrap()
+            .is_empty()
+    );
     m.assert_same_after_reload();
 }
 
@@ -312,19 +446,36 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
     m.run(remove("x", true)).unwrap();
     let (version, position) = (m.state.topology().version, m.index);
     m.state.begin_again(Membership::default()).unwrap();
-    assert!(m.state.topology().version > version, "nobody holds a newer map");
+    assert!(
+        m.state.topology().version > version,
+        "nobody holds a newer map"
+    );
     let behind = |m: &Machine, epoch| {
         let (now, page) = m.state.feed((epoch, position), &[DiskId(1)]);
         (now, matches!(page, FeedPage::Behind { .. }))
     };
     assert_eq!(behind(&m, 0), (NO_EPOCH, true));
-    assert_eq!(code(m.run(named(&[1], "y", Condition::None))), Err(ErrorCode::Busy), "in no life yet");
-    m.run(Command::BeginEpoch { epoch: 7, rows_from: 1 << 50 }).unwrap();
-    m.run(Command::BeginEpoch { epoch: 8, rows_from: 1 << 51 }).unwrap();
+    assert_eq!(
+        code(m.run(named(&[1], "y", Condition::None))),
+        Err(ErrorCode::Busy),
+        "in no life yet"
+    );
+    m.run(Command::BeginEpoch {
+        epoch: 7,
+        rows_from: 1 << 50,
+    })
+    .unwrap();
+    m.run(Command::BeginEpoch {
+        epoch: 8,
+        rows_from: 1 << 51,
+    })
+    .unwrap();
     let row = |m: &Machine| m.state.topology().pools[&POOL].rows[0].version;
     assert_eq!(row(&m), 1 << 50, "the first leader's word counts");
     let before = named(&[1], "y", Condition::None);
-    let Ok(Response::NeedChunks(needed)) = m.run(before) else { panic!("receipts of a life before count") };
+    let Ok(Response::NeedChunks(needed)) = m.run(before) else {
+        panic!("receipts of a life before count")
+    };
     assert!(needed.contains(&id(1)));
     assert_eq!(behind(&m, 0), (7, true), "every place of before is void");
     assert_eq!(behind(&m, 7), (7, false));
@@ -332,7 +483,11 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
     m.run(Command::FenceUploads { before_ms: 60 }).unwrap();
     assert!(m.exists(1) && m.state.counters().1.fenced_before_ms == 0);
     m.run(Command::AllowDeletion { epoch: 9 }).unwrap();
-    assert_eq!(behind(&m, 7), (9, true), "and now they look through what they were not allowed to delete");
+    assert_eq!(
+        behind(&m, 7),
+        (9, true),
+        "and now they look through what they were not allowed to delete"
+    );
     m.collect();
     assert!(!m.exists(1));
     m.recount();
@@ -390,14 +545,26 @@ fn what_falls_due_is_found_in_the_order_of_time() {
     let due = m.state.due(u64::MAX, 10).unwrap();
     assert!(due[0].0 < due[1].0);
     assert!(matches!(&due[0].1, Due::Trash(_, name, _) if name.as_str() == "x"));
-    assert!(m.state.due(due[0].0, 10).unwrap().len() == 1 && m.state.due(due[0].0, 10).unwrap() == due[..1]);
-    let gone = CondemnedChunk { pool: POOL, chunk: id(1), at: 1 };
+    assert!(
+        m.state.due(due[0].0, 10).unwrap().len() == 1
+            && m.state.due(due[0].0, 10).unwrap() == due[..1]
+    );
+    let gone = CondemnedChunk {
+        pool: POOL,
+        chunk: id(1),
+        at: 1,
+    };
     m.run(Command::DeleteChunks(vec![gone])).unwrap();
     assert!(m.exists(1), "a chunk that nobody condemned");
 }
 
 fn trash(m: &Machine) -> Result<usize, ErrorCode> {
-    let query = Query::Trash { bucket: b(), prefix: String::new(), after: None, limit: 1000 };
+    let query = Query::Trash {
+        bucket: b(),
+        prefix: String::new(),
+        after: None,
+        limit: 1000,
+    };
     match m.state.query(&query, &UnavailableDisks::new()) {
         Ok(QueryReply::Trash { entries, .. }) => Ok(entries.len()),
         Ok(other) => panic!("{other:?}"),
@@ -407,8 +574,17 @@ fn trash(m: &Machine) -> Result<usize, ErrorCode> {
 }
 
 fn buckets(m: &Machine) -> usize {
-    match m.state.query(&Query::Buckets { after: None, limit: 10 }, &UnavailableDisks::new()) {
-        Ok(QueryReply::Buckets { buckets, more: false }) => buckets.len(),
+    match m.state.query(
+        &Query::Buckets {
+            after: None,
+            limit: 10,
+        },
+        &UnavailableDisks::new(),
+    ) {
+        Ok(QueryReply::Buckets {
+            buckets,
+            more: false,
+        }) => buckets.len(),
         other => panic!("{other:?}"),
     }
 }
@@ -424,7 +600,10 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
     assert_eq!(code(m.run(drop(true))), Err(ErrorCode::NotEmpty));
     assert_eq!(trash(&m), Ok(1), "what was removed can still be had back");
     let same = |pairs: BTreeMap<Vec<u8>, Vec<u8>>| -> Vec<_> {
-        pairs.into_iter().filter(|(key, _)| !matches!(key[0], b'a' | b'k')).collect()
+        pairs
+            .into_iter()
+            .filter(|(key, _)| !matches!(key[0], b'a' | b'k'))
+            .collect()
     };
     assert_eq!(same(m.pairs()), same(before), "refused without any change");
     m.run(remove("stays", false)).unwrap();
@@ -432,7 +611,13 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
     m.run(drop(true)).unwrap();
     assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
     assert_eq!(m.state.counters().1.trash, 0);
-    assert!(m.state.due(u64::MAX, 10).unwrap().iter().all(|(_, due)| !matches!(due, Due::Bucket(_))));
+    assert!(
+        m.state
+            .due(u64::MAX, 10)
+            .unwrap()
+            .iter()
+            .all(|(_, due)| !matches!(due, Due::Bucket(_)))
+    );
     m.recount();
 }
 
@@ -449,21 +634,37 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     m.run(remove("x", false)).unwrap();
     let held = m.state.counters().1.trash;
     assert!(held > 600, "{held}");
-    m.run(Command::RemoveBucket { name: b(), purge: true }).unwrap();
-    assert!(m.state.counters().1.trash >= held - 256, "one entry does a step of it");
+    m.run(Command::RemoveBucket {
+        name: b(),
+        purge: true,
+    })
+    .unwrap();
+    assert!(
+        m.state.counters().1.trash >= held - 256,
+        "one entry does a step of it"
+    );
     // The bucket is no longer visible, but its name cannot be reused yet.
     assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
     assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
-    assert_eq!(code(m.run(named(&[3], "x", Condition::None))), Err(ErrorCode::NotFound));
-    let again =
-        Command::CreateBucket { name: b(), pool: "3x".parse().unwrap(), rules: BucketRules::default() };
+    assert_eq!(
+        code(m.run(named(&[3], "x", Condition::None))),
+        Err(ErrorCode::NotFound)
+    );
+    let again = Command::CreateBucket {
+        name: b(),
+        pool: "3x".parse().unwrap(),
+        rules: BucketRules::default(),
+    };
     assert_eq!(code(m.run(again.clone())), Err(ErrorCode::Busy));
     m.recount();
     m.assert_same_after_reload();
     let steps = (0..100).take_while(|_| {
         let due = m.state.due(m.index, 10_000).unwrap();
         let more = due.iter().any(|(_, due)| matches!(due, Due::Bucket(_)));
-        let due = due.into_iter().filter(|(_, due)| matches!(due, Due::Bucket(_))).collect();
+        let due = due
+            .into_iter()
+            .filter(|(_, due)| matches!(due, Due::Bucket(_)))
+            .collect();
         m.run(Command::Expire(due)).unwrap();
         more
     });
@@ -483,19 +684,45 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
     let mut m = Machine::new();
     m.run(named(&[1], "staged", Condition::None)).unwrap();
     m.run(named(&[2], "other", Condition::None)).unwrap();
-    let import = |n, reference| Command::Name(NameCommand::Import { file: file_of(&[n]), reference });
-    let object = |name: &str| Reference::Object { bucket: b(), name: name.parse().unwrap(), modified_ms: 2 };
+    let import = |n, reference| {
+        Command::Name(NameCommand::Import {
+            file: file_of(&[n]),
+            reference,
+        })
+    };
+    let object = |name: &str| Reference::Object {
+        bucket: b(),
+        name: name.parse().unwrap(),
+        modified_ms: 2,
+    };
     let name: ObjectName = "old".parse().unwrap();
     for _ in 0..2 {
         m.run(import(1, object("old"))).unwrap();
     }
     let stored = m.pairs().remove(&crate::keys::object(&b(), &name)).unwrap();
-    assert_eq!(crate::txn::decode::<ObjectRecord>(&stored).unwrap().modified_ms, 2);
-    assert_eq!(code(m.run(import(2, object("old")))), Err(ErrorCode::PreconditionFailed));
-    assert_eq!(code(m.run(import(3, object("absent")))), Err(ErrorCode::NotFound));
+    assert_eq!(
+        crate::txn::decode::<ObjectRecord>(&stored)
+            .unwrap()
+            .modified_ms,
+        2
+    );
+    assert_eq!(
+        code(m.run(import(2, object("old")))),
+        Err(ErrorCode::PreconditionFailed)
+    );
+    assert_eq!(
+        code(m.run(import(3, object("absent")))),
+        Err(ErrorCode::NotFound)
+    );
 
     // A removed version and a pin each keep the file until their own deadline.
-    let removed = Reference::Removed { bucket: b(), name, modified_ms: 1, removed_ms: 2, due_ms: 1000 };
+    let removed = Reference::Removed {
+        bucket: b(),
+        name,
+        modified_ms: 1,
+        removed_ms: 2,
+        due_ms: 1000,
+    };
     m.run(import(2, removed)).unwrap();
     m.run(import(2, Reference::Pin(Pin::Until(2000)))).unwrap();
     m.run(import(2, Reference::Pin(Pin::Until(1500)))).unwrap();
@@ -507,9 +734,21 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
         assert_eq!(m.exists(2), exists, "at {}", m.index);
     }
 
-    let change = BucketChange { retention_ms: Some(1), ..BucketChange::default() };
+    let change = BucketChange {
+        retention_ms: Some(1),
+        ..BucketChange::default()
+    };
     m.run(Command::ChangeBucket { name: b(), change }).unwrap();
-    assert_eq!(code(m.run(import(1, object("backdated")))), Err(ErrorCode::Locked));
-    let purge = NameCommand::Purge { bucket: b(), versions: Vec::new() };
-    assert_eq!(m.state.check_name_command(&purge).map_err(|e| e.code), Err(ErrorCode::Unsupported));
+    assert_eq!(
+        code(m.run(import(1, object("backdated")))),
+        Err(ErrorCode::Locked)
+    );
+    let purge = NameCommand::Purge {
+        bucket: b(),
+        versions: Vec::new(),
+    };
+    assert_eq!(
+        m.state.check_name_command(&purge).map_err(|e| e.code),
+        Err(ErrorCode::Unsupported)
+    );
 }

@@ -11,16 +11,30 @@ use super::garbage::{named, remove, restore};
 use super::*;
 
 fn tagged(etag: &str) -> Attributes {
-    Attributes { etag: etag.into(), headers: vec![] }
+    Attributes {
+        etag: etag.into(),
+        headers: vec![],
+    }
 }
 
 fn store(chunks: &[u64], name: &str, purpose: Purpose, etag: &str) -> Command {
-    let Command::CommitFile { file, chunks } = named(chunks, name, Condition::None) else { panic!() };
-    Command::Store { file, chunks, annotation: (purpose, tagged(etag)) }
+    let Command::CommitFile { file, chunks } = named(chunks, name, Condition::None) else {
+        panic!()
+    };
+    Command::Store {
+        file,
+        chunks,
+        annotation: (purpose, tagged(etag)),
+    }
 }
 
 fn begin(name: &str, id: UploadId) -> Command {
-    Command::Name(NameCommand::BeginMultipart(b(), name.parse().unwrap(), id, tagged("")))
+    Command::Name(NameCommand::BeginMultipart(
+        b(),
+        name.parse().unwrap(),
+        id,
+        tagged(""),
+    ))
 }
 
 fn abort(name: &str, id: UploadId) -> Command {
@@ -29,14 +43,18 @@ fn abort(name: &str, id: UploadId) -> Command {
 
 impl Machine {
     fn etag(&self, name: &str) -> Option<String> {
-        match self.state.query(&Query::Described(b(), name.parse().unwrap()), &UnavailableDisks::new()) {
+        match self.state.query(
+            &Query::Described(b(), name.parse().unwrap()),
+            &UnavailableDisks::new(),
+        ) {
             Ok(QueryReply::Described(found)) => found.attributes.map(|attributes| attributes.etag),
             other => panic!("{other:?}"),
         }
     }
 
     fn change_rules(&mut self, change: BucketChange) {
-        self.run(Command::ChangeBucket { name: b(), change }).unwrap();
+        self.run(Command::ChangeBucket { name: b(), change })
+            .unwrap();
     }
 
     fn collect_everything(&mut self) {
@@ -69,23 +87,43 @@ fn attributes_follow_their_version() {
 #[test]
 fn retention_protects_attributes() {
     let mut m = Machine::new();
-    m.change_rules(BucketChange { retention_ms: Some(1000), ..BucketChange::default() });
+    m.change_rules(BucketChange {
+        retention_ms: Some(1000),
+        ..BucketChange::default()
+    });
     m.run(store(&[1], "x", Purpose::Object, "one")).unwrap();
-    assert_eq!(code(m.run(store(&[1], "x", Purpose::Object, "one"))), Ok(()), "a retry");
-    assert_eq!(code(m.run(store(&[1], "x", Purpose::Object, "two"))), Err(ErrorCode::Locked));
+    assert_eq!(
+        code(m.run(store(&[1], "x", Purpose::Object, "one"))),
+        Ok(()),
+        "a retry"
+    );
+    assert_eq!(
+        code(m.run(store(&[1], "x", Purpose::Object, "two"))),
+        Err(ErrorCode::Locked)
+    );
     m.run(named(&[1], "y", Condition::None)).unwrap();
-    assert_eq!(code(m.run(store(&[1], "y", Purpose::Object, "one"))), Err(ErrorCode::Locked));
+    assert_eq!(
+        code(m.run(store(&[1], "y", Purpose::Object, "one"))),
+        Err(ErrorCode::Locked)
+    );
 }
 
 #[test]
 fn parts_count_towards_the_quota_once() {
     let (mut m, id) = (Machine::new(), UploadId([7; 16]));
-    m.change_rules(BucketChange { max_bytes: Some(Some(2 * u64::from(CHUNK))), ..BucketChange::default() });
+    m.change_rules(BucketChange {
+        max_bytes: Some(Some(2 * u64::from(CHUNK))),
+        ..BucketChange::default()
+    });
     m.run(begin("x", id)).unwrap();
     for (chunk, number) in [(1, 1), (9, 2), (2, 2)] {
-        m.run(store(&[chunk], "x", Purpose::Part(id, number), "")).unwrap();
+        m.run(store(&[chunk], "x", Purpose::Part(id, number), ""))
+            .unwrap();
     }
-    for over in [store(&[3], "x", Purpose::Part(id, 3), ""), named(&[3], "y", Condition::None)] {
+    for over in [
+        store(&[3], "x", Purpose::Part(id, 3), ""),
+        named(&[3], "y", Condition::None),
+    ] {
         assert_eq!(code(m.run(over)), Err(ErrorCode::QuotaExceeded));
     }
     assert_eq!(
@@ -93,7 +131,8 @@ fn parts_count_towards_the_quota_once() {
         Err(ErrorCode::NotFound),
         "another name"
     );
-    m.run(store(&[1, 2], "x", Purpose::Completion(id), "both")).unwrap();
+    m.run(store(&[1, 2], "x", Purpose::Completion(id), "both"))
+        .unwrap();
     assert_eq!(code(m.run(abort("x", id))), Err(ErrorCode::NotFound));
     m.collect_everything();
     assert_eq!([1, 2, 9].map(|n| m.exists(n)), [true, true, false]);
@@ -106,7 +145,8 @@ fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
     m.run(begin("x", id)).unwrap();
     m.wait(MULTIPART_EXPIRY_MS - 1000);
     for n in 1..=600 {
-        m.run(store(&[n.into()], "x", Purpose::Part(id, n), "")).unwrap();
+        m.run(store(&[n.into()], "x", Purpose::Part(id, n), ""))
+            .unwrap();
     }
     m.wait(2000);
     m.collect();
@@ -114,7 +154,10 @@ fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
     m.wait(MULTIPART_EXPIRY_MS);
     m.collect();
     assert_eq!(m.state.counters().1.files, 600 - 256);
-    assert_eq!(code(m.run(store(&[1], "x", Purpose::Part(id, 1), ""))), Err(ErrorCode::NotFound));
+    assert_eq!(
+        code(m.run(store(&[1], "x", Purpose::Part(id, 1), ""))),
+        Err(ErrorCode::NotFound)
+    );
     m.recount();
     m.collect_everything();
     assert!(!m.has_leftovers() && !m.exists(600));
@@ -125,7 +168,9 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
     for seed in 0..40u64 {
         let (mut m, mut state) = (Machine::new(), seed);
         let mut below = |limit: u64| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % limit
         };
         for _ in 0..150 {
@@ -133,15 +178,21 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
             let (id, name) = (UploadId([which as u8; 16]), ["x", "y"][which as usize % 2]);
             let command = match below(12) {
                 0 | 1 => begin(name, id),
-                2 | 3 => {
-                    store(&chunks[..=below(2) as usize], name, Purpose::Part(id, 1 + below(3) as u32), "")
-                }
+                2 | 3 => store(
+                    &chunks[..=below(2) as usize],
+                    name,
+                    Purpose::Part(id, 1 + below(3) as u32),
+                    "",
+                ),
                 4 => store(&chunks, name, Purpose::Completion(id), "c"),
                 5 => store(&chunks, name, Purpose::Object, "o"),
                 6 => abort(name, id),
                 7 => remove(name, below(2) == 0),
                 8 => restore(name),
-                9 => Command::RemoveBucket { name: b(), purge: true },
+                9 => Command::RemoveBucket {
+                    name: b(),
+                    purge: true,
+                },
                 10 => Command::CreateBucket {
                     name: b(),
                     pool: "3x".parse().unwrap(),
@@ -153,12 +204,21 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
                     continue;
                 }
             };
-            assert_ne!(code(m.run(command)), Err(ErrorCode::Internal), "seed {seed}");
+            assert_ne!(
+                code(m.run(command)),
+                Err(ErrorCode::Internal),
+                "seed {seed}"
+            );
             m.recount();
         }
-        ["x", "y"].into_iter().for_each(|name| drop(m.run(remove(name, true))));
+        ["x", "y"]
+            .into_iter()
+            .for_each(|name| drop(m.run(remove(name, true))));
         m.collect_everything();
-        assert!(!m.has_leftovers() && m.state.counters().1.files == 0, "seed {seed}");
+        assert!(
+            !m.has_leftovers() && m.state.counters().1.files == 0,
+            "seed {seed}"
+        );
     }
 }
 
@@ -166,19 +226,42 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
 fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
     let (mut m, user) = (Machine::new(), user().name);
     let create = |n: u8, expires_ms| {
-        let key =
-            AccessKey { id: KeyId([n; 9]), user: user.clone(), scopes: vec![], created_ms: 0, expires_ms };
+        let key = AccessKey {
+            id: KeyId([n; 9]),
+            user: user.clone(),
+            scopes: vec![],
+            created_ms: 0,
+            expires_ms,
+        };
         Command::CreateKey(key, Secret([n; 20]))
     };
-    assert_eq!(code(m.run(create(1, None))), Err(ErrorCode::NotFound), "an unknown user");
-    m.run(Command::SetScopes(User { name: user.clone(), scopes: vec!["b:read".parse().unwrap()] })).unwrap();
+    assert_eq!(
+        code(m.run(create(1, None))),
+        Err(ErrorCode::NotFound),
+        "an unknown user"
+    );
+    m.run(Command::SetScopes(User {
+        name: user.clone(),
+        scopes: vec!["b:read".parse().unwrap()],
+    }))
+    .unwrap();
     for (n, expires_ms) in [(1, Some(100)), (2, None), (3, None)] {
         m.run(create(n, expires_ms)).unwrap();
     }
-    let valid = |m: &Machine, at| [1, 2, 3].map(|n| m.state.key_grant(&KeyId([n; 9]), at).unwrap().is_some());
+    let valid = |m: &Machine, at| {
+        [1, 2, 3].map(|n| m.state.key_grant(&KeyId([n; 9]), at).unwrap().is_some())
+    };
     m.run(Command::RemoveKey(KeyId([2; 9]))).unwrap();
-    assert_eq!((valid(&m, 99), valid(&m, 100)), ([true, false, true], [false, false, true]));
-    m.run(Command::Revoke { name: user.clone(), role: None, by: None }).unwrap();
+    assert_eq!(
+        (valid(&m, 99), valid(&m, 100)),
+        ([true, false, true], [false, false, true])
+    );
+    m.run(Command::Revoke {
+        name: user.clone(),
+        role: None,
+        by: None,
+    })
+    .unwrap();
     assert_eq!(valid(&m, 0), [false; 3]);
 }
 
@@ -187,9 +270,23 @@ fn a_revoked_gateway_is_forgotten_and_earlier_clients_can_still_decode_the_map()
     let (mut m, name): (_, NodeName) = (Machine::new(), "gateway-1".parse().unwrap());
     m.run(Command::SetGateway(name.clone(), true)).unwrap();
     assert_eq!(m.state.gateways().unwrap(), std::slice::from_ref(&name));
-    m.run(Command::Revoke { name, role: None, by: None }).unwrap();
+    m.run(Command::Revoke {
+        name,
+        role: None,
+        by: None,
+    })
+    .unwrap();
     assert!(m.state.gateways().unwrap().is_empty());
-    let roles: Vec<Role> = m.state.topology().revoked.iter().map(|revoked| revoked.actor.role).collect();
-    assert!(matches!(roles[..], [role] if Role::ALL.contains(&role)), "{roles:?}");
+    let roles: Vec<Role> = m
+        .state
+        .topology()
+        .revoked
+        .iter()
+        .map(|revoked| revoked.actor.role)
+        .collect();
+    assert!(
+        matches!(roles[..], [role] if Role::ALL.contains(&role)),
+        "{roles:?}"
+    );
     m.assert_same_after_reload();
 }

@@ -8,7 +8,9 @@ use super::garbage::{named, remove, restore};
 use super::*;
 
 fn file_of(command: &Command) -> wmall_proto::FileId {
-    let Command::CommitFile { file, .. } = command else { panic!() };
+    let Command::CommitFile { file, .. } = command else {
+        panic!()
+    };
     file.id
 }
 
@@ -18,7 +20,9 @@ fn put(number: u64, name: u64) -> Command {
 
 impl Machine {
     fn may_read(&self, number: u64, scope: &str) -> bool {
-        self.state.is_readable(&file_of(&put(number, 0)), &[scope.parse().unwrap()]).unwrap()
+        self.state
+            .is_readable(&file_of(&put(number, 0)), &[scope.parse().unwrap()])
+            .unwrap()
     }
 }
 
@@ -29,23 +33,34 @@ fn existing_objects_are_indexed_while_names_change() {
     m.run(remove("0007", false)).unwrap();
     m.run(Command::SetGrants(true)).unwrap();
     m.run(Command::PrepareGrants(Secret([1; 20]))).unwrap();
-    assert_eq!((m.state.enforcement().unwrap(), m.state.grant_key().unwrap()), (Enforcement::Indexing, None));
+    assert_eq!(
+        (m.state.enforcement().unwrap(), m.state.grant_key().unwrap()),
+        (Enforcement::Indexing, None)
+    );
     // These names lie on both sides of the scan's cursor.
-    for command in
-        [remove("0001", true), remove("1400", true), put(2000, 2), put(3, 1401), remove("0003", true)]
-    {
+    for command in [
+        remove("0001", true),
+        remove("1400", true),
+        put(2000, 2),
+        put(3, 1401),
+        remove("0003", true),
+    ] {
         m.run(command).unwrap();
     }
     m.run(Command::PrepareGrants(Secret([2; 20]))).unwrap();
     assert_eq!(m.state.enforcement().unwrap(), Enforcement::On);
     assert!(
-        (0..1500).chain([2000]).all(|number| m.may_read(number, "b:read") != [1, 1400].contains(&number))
+        (0..1500)
+            .chain([2000])
+            .all(|number| m.may_read(number, "b:read") != [1, 1400].contains(&number))
     );
     assert!(!m.may_read(0, "other:admin") && m.may_read(0, "*:read"));
     m.run(restore("0007")).unwrap();
     m.assert_same_after_reload();
     let mut auditor = crate::Auditor::default();
-    m.pairs().iter().for_each(|(key, value)| auditor.take(key, value).unwrap());
+    m.pairs()
+        .iter()
+        .for_each(|(key, value)| auditor.take(key, value).unwrap());
     assert_eq!(auditor.finish().troubles, [""; 0]);
 }
 
@@ -55,7 +70,10 @@ fn taking_a_permission_away_changes_the_key() {
     m.run(put(1, 1)).unwrap();
     m.run(Command::SetGrants(true)).unwrap();
     m.run(Command::PrepareGrants(Secret([1; 20]))).unwrap();
-    let scopes = Command::SetScopes(User { name: "alice".parse().unwrap(), scopes: Vec::new() });
+    let scopes = Command::SetScopes(User {
+        name: "alice".parse().unwrap(),
+        scopes: Vec::new(),
+    });
     for (command, voids, is_published) in [
         (put(2, 2), false, false),
         (Command::SetPublic(b(), true), false, true),
@@ -65,6 +83,9 @@ fn taking_a_permission_away_changes_the_key() {
         let before = m.state.grant_key().unwrap().unwrap();
         m.run(command).unwrap();
         assert_eq!(m.state.grant_key().unwrap().unwrap() != before, voids);
-        assert_eq!(m.state.is_published(&file_of(&put(1, 1)), true).unwrap(), is_published);
+        assert_eq!(
+            m.state.is_published(&file_of(&put(1, 1)), true).unwrap(),
+            is_published
+        );
     }
 }

@@ -8,12 +8,20 @@ use crate::command::Operate;
 
 /// Builds the registration of a node whose release supports only the levels below `VIEWERS`.
 fn older(i: u8) -> Registration {
-    let release = Release { version: "0.0.9".into(), oldest_level: 1, newest_level: VIEWERS - 1 };
-    Registration { release, ..registration(i, i) }
+    let release = Release {
+        version: "0.0.9".into(),
+        oldest_level: 1,
+        newest_level: VIEWERS - 1,
+    };
+    Registration {
+        release,
+        ..registration(i, i)
+    }
 }
 
 fn raise(m: &mut Machine, level: u32) -> Result<(), RpcError> {
-    m.run(Command::Operate(Operate::RaiseFeatureLevel(level))).map(|_| ())
+    m.run(Command::Operate(Operate::RaiseFeatureLevel(level)))
+        .map(|_| ())
 }
 
 #[test]
@@ -21,14 +29,22 @@ fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
     let mut m = Machine::new();
     raise(&mut m, VIEWERS - 1).unwrap();
     m.register_as(older(2), &[]).unwrap();
-    assert_eq!(m.state.check_role(Role::Viewer).map_err(|e| e.code), Err(ErrorCode::Unsupported));
+    assert_eq!(
+        m.state.check_role(Role::Viewer).map_err(|e| e.code),
+        Err(ErrorCode::Unsupported)
+    );
     assert_eq!(m.state.check_role(Role::Admin), Ok(()));
     let refused = raise(&mut m, VIEWERS).unwrap_err();
     assert_eq!(refused.code, ErrorCode::Unsafe);
-    assert!(refused.reason.contains("data-2") && refused.reason.contains("0.0.9"), "{refused}");
+    assert!(
+        refused.reason.contains("data-2") && refused.reason.contains("0.0.9"),
+        "{refused}"
+    );
 
     m.register(2, 2).unwrap();
-    m.state.dry_run(Operate::RaiseFeatureLevel(VIEWERS), 1).unwrap();
+    m.state
+        .dry_run(Operate::RaiseFeatureLevel(VIEWERS), 1)
+        .unwrap();
     raise(&mut m, VIEWERS).unwrap();
     raise(&mut m, VIEWERS).unwrap();
     assert_eq!(m.state.check_role(Role::Viewer), Ok(()));
@@ -36,6 +52,9 @@ fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
     assert_eq!(refused.code, ErrorCode::OtherRelease);
     let fits = format!("install release {}", Release::own().version);
     assert!(refused.hint.contains(&fits), "data-2 runs it: {refused:?}");
-    assert_eq!(raise(&mut m, VIEWERS - 1).unwrap_err().code, ErrorCode::PreconditionFailed);
+    assert_eq!(
+        raise(&mut m, VIEWERS - 1).unwrap_err().code,
+        ErrorCode::PreconditionFailed
+    );
     m.assert_same_after_reload();
 }

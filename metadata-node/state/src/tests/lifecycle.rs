@@ -16,16 +16,27 @@ const POOLS: [&str; 3] = ["3x", "cool", "cold"];
 const CONTENTS: u64 = 3;
 
 fn to(pool: &str) -> Destination {
-    Destination { pool: pool.parse().unwrap(), bytes_per_second: None }
+    Destination {
+        pool: pool.parse().unwrap(),
+        bytes_per_second: None,
+    }
 }
 
 /// The contents share chunks, and the last one is too long to be released at once.
 fn commit_of(content: u64, pool: PoolId) -> (FileCommit, Vec<PromisedChunk>) {
-    let Command::CommitFile { file, chunks } = named(&Vec::from_iter(0..=content * 20), "x", Condition::None)
+    let Command::CommitFile { file, chunks } =
+        named(&Vec::from_iter(0..=content * 20), "x", Condition::None)
     else {
         panic!()
     };
-    (FileCommit { pool, object: None, ..file }, chunks)
+    (
+        FileCommit {
+            pool,
+            object: None,
+            ..file
+        },
+        chunks,
+    )
 }
 
 impl Machine {
@@ -57,19 +68,28 @@ impl Machine {
     }
 
     fn put_content(&mut self, bucket: &str, name: &str, content: u64) {
-        let Some(QueryReply::Bucket(bucket)) = self.ask(Query::Bucket(bucket.parse().unwrap())) else {
+        let Some(QueryReply::Bucket(bucket)) = self.ask(Query::Bucket(bucket.parse().unwrap()))
+        else {
             panic!()
         };
         let (file, chunks) = commit_of(content, bucket.pool);
         self.run(Command::CommitFile {
-            file: FileCommit { object: Some((bucket.name, name.parse().unwrap())), ..file },
+            file: FileCommit {
+                object: Some((bucket.name, name.parse().unwrap())),
+                ..file
+            },
             chunks,
         })
         .unwrap();
     }
 
     fn pools_of_content(&self, content: u64) -> Vec<u16> {
-        self.state.pools_of(&commit_of(content, POOL).0.id).unwrap().iter().map(|pool| pool.0).collect()
+        self.state
+            .pools_of(&commit_of(content, POOL).0.id)
+            .unwrap()
+            .iter()
+            .map(|pool| pool.0)
+            .collect()
     }
 
     /// Does what the leader does in one pass. Returns the number of moves.
@@ -89,7 +109,13 @@ impl Machine {
                 self.run(Command::Store {
                     file,
                     chunks,
-                    annotation: (Purpose::Move { bucket: page.bucket, job: None }, Default::default()),
+                    annotation: (
+                        Purpose::Move {
+                            bucket: page.bucket,
+                            job: None,
+                        },
+                        Default::default(),
+                    ),
                 })
                 .unwrap();
                 moved += 1;
@@ -102,15 +128,20 @@ impl Machine {
     fn move_bucket(&mut self, bucket: &str, prefix: &str, pool: &str, is_interrupted: bool) {
         let request = MoveRequest {
             bucket: bucket.parse().unwrap(),
-            objects: Selection { prefix: prefix.into(), older_than_ms: 0 },
+            objects: Selection {
+                prefix: prefix.into(),
+                older_than_ms: 0,
+            },
             to: to(pool),
         };
-        let Ok(Response::Job(number)) =
-            self.run(Command::Upkeep(UpkeepCommand::StartMove(request.clone(), Default::default())))
-        else {
+        let Ok(Response::Job(number)) = self.run(Command::Upkeep(UpkeepCommand::StartMove(
+            request.clone(),
+            Default::default(),
+        ))) else {
             panic!()
         };
-        let scan = |m: &Self, cursor: &Cursor| m.state.due_by_request(&request, m.index, cursor).unwrap();
+        let scan =
+            |m: &Self, cursor: &Cursor| m.state.due_by_request(&request, m.index, cursor).unwrap();
         if !is_interrupted {
             self.carry_out(scan);
             assert_eq!(self.carry_out(scan), 0);
@@ -122,29 +153,40 @@ impl Machine {
         let rule = LifecycleRule {
             filter: Default::default(),
             id: self.index.to_string(),
-            objects: Selection { prefix: prefix.into(), older_than_ms },
+            objects: Selection {
+                prefix: prefix.into(),
+                older_than_ms,
+            },
             action,
         };
-        self.run(Command::Upkeep(UpkeepCommand::SetRule(b(), rule))).unwrap();
+        self.run(Command::Upkeep(UpkeepCommand::SetRule(b(), rule)))
+            .unwrap();
     }
 
     pub(super) fn apply_rules(&mut self) -> usize {
         let kinds = [crate::RuleKind::Expire, crate::RuleKind::Move].into_iter();
         kinds
             .map(|kind| {
-                self.carry_out(|m, cursor| m.state.due_by_rules(&b(), kind, m.index, cursor).unwrap())
+                self.carry_out(|m, cursor| {
+                    m.state.due_by_rules(&b(), kind, m.index, cursor).unwrap()
+                })
             })
             .sum()
     }
 
     /// Returns whether an object exists, and checks that its pool has its chunks.
     fn is_stored(&self, bucket: BucketName, name: &str) -> bool {
-        let Some(QueryReply::Object { pool, file, .. }) =
-            self.ask(Query::Object { bucket, name: name.parse().unwrap() })
-        else {
+        let Some(QueryReply::Object { pool, file, .. }) = self.ask(Query::Object {
+            bucket,
+            name: name.parse().unwrap(),
+        }) else {
             return false;
         };
-        assert!(file.chunks.iter().all(|chunk| self.state.is_referenced(pool, chunk).unwrap()));
+        assert!(
+            file.chunks
+                .iter()
+                .all(|chunk| self.state.is_referenced(pool, chunk).unwrap())
+        );
         true
     }
 }
@@ -152,13 +194,17 @@ impl Machine {
 #[test]
 fn a_shared_file_leaves_a_pool_with_its_last_bucket() {
     let mut m = Machine::with_pools();
-    ["b", "c"].into_iter().for_each(|bucket| m.put_content(bucket, "x", 2));
+    ["b", "c"]
+        .into_iter()
+        .for_each(|bucket| m.put_content(bucket, "x", 2));
     m.move_bucket("b", "x", "cool", false);
     assert_eq!(m.pools_of_content(2), [1, 2]);
     m.move_bucket("c", "", "cold", false);
     assert_eq!(m.pools_of_content(2), [2, 3]);
     assert_eq!(
-        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to("cool").pool))).unwrap_err().code,
+        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to("cool").pool)))
+            .unwrap_err()
+            .code,
         ErrorCode::NotEmpty
     );
 }
@@ -167,8 +213,23 @@ fn a_shared_file_leaves_a_pool_with_its_last_bucket() {
 fn a_move_does_not_bring_back_a_deleted_file() {
     let mut m = Machine::with_pools();
     let (file, chunks) = commit_of(0, PoolId(2));
-    let annotation = (Purpose::Move { bucket: 0, job: None }, Default::default());
-    assert_eq!(m.run(Command::Store { file, chunks, annotation }).unwrap_err().code, ErrorCode::NotFound);
+    let annotation = (
+        Purpose::Move {
+            bucket: 0,
+            job: None,
+        },
+        Default::default(),
+    );
+    assert_eq!(
+        m.run(Command::Store {
+            file,
+            chunks,
+            annotation
+        })
+        .unwrap_err()
+        .code,
+        ErrorCode::NotFound
+    );
     m.recount();
 }
 
@@ -177,10 +238,15 @@ fn rules_act_by_age_and_retention_wins() {
     let mut m = Machine::with_pools();
     m.run(Command::ChangeBucket {
         name: b(),
-        change: BucketChange { retention_ms: Some(5000), ..Default::default() },
+        change: BucketChange {
+            retention_ms: Some(5000),
+            ..Default::default()
+        },
     })
     .unwrap();
-    ["x", "y"].into_iter().for_each(|name| m.put_content("b", name, 0));
+    ["x", "y"]
+        .into_iter()
+        .for_each(|name| m.put_content("b", name, 0));
     m.add_rule("", 1000, Action::Move(to("cool")));
     m.add_rule("y", 2000, Action::Move(to("cold")));
     m.add_rule("x", 10, Action::Expire);
@@ -189,7 +255,9 @@ fn rules_act_by_age_and_retention_wins() {
         assert_eq!((m.apply_rules(), m.pools_of_content(0)), (0, vec![pool]));
         m.run(Command::ExpireObjects(
             b(),
-            ["x", "y"].map(|name| (name.parse().unwrap(), crate::command::Item::Current)).into(),
+            ["x", "y"]
+                .map(|name| (name.parse().unwrap(), crate::command::Item::Current))
+                .into(),
         ))
         .unwrap();
         assert!(m.is_stored(b(), "x"));
@@ -232,10 +300,13 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
             m.is_stored(bucket.parse().unwrap(), name);
         }
     }
-    ["b", "c"].into_iter().for_each(|bucket| m.move_bucket(bucket, "", "cold", false));
+    ["b", "c"]
+        .into_iter()
+        .for_each(|bucket| m.move_bucket(bucket, "", "cold", false));
     (0..3).for_each(|_| m.collect());
     for pool in &POOLS[..2] {
-        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to(pool).pool))).unwrap();
+        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to(pool).pool)))
+            .unwrap();
     }
     m.recount();
     m.assert_same_after_reload();
@@ -244,11 +315,18 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
 #[test]
 fn each_bucket_reads_shared_content_from_the_pool_that_it_chose() {
     let mut m = Machine::with_pools();
-    ["b", "c"].into_iter().for_each(|bucket| m.put_content(bucket, "x", 1));
+    ["b", "c"]
+        .into_iter()
+        .for_each(|bucket| m.put_content(bucket, "x", 1));
     m.move_bucket("b", "x", "cold", false);
     let pools = ["b", "c"].map(|bucket| {
-        let query = Query::Object { bucket: bucket.parse().unwrap(), name: "x".parse().unwrap() };
-        let Some(QueryReply::Object { pool, .. }) = m.ask(query) else { panic!() };
+        let query = Query::Object {
+            bucket: bucket.parse().unwrap(),
+            name: "x".parse().unwrap(),
+        };
+        let Some(QueryReply::Object { pool, .. }) = m.ask(query) else {
+            panic!()
+        };
         m.state.topology().pools[&pool].pool.name.to_string()
     });
     assert_eq!(pools, ["cold", "3x"]);

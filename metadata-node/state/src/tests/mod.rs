@@ -25,10 +25,12 @@ use wmall_manifest::Manifest;
 use wmall_proto::chunk::{MAX_CHUNKS_PER_COMMIT, PieceDigest, PieceState};
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::pool::BucketRules;
-use wmall_proto::rpc::{Ack, Condition, DiskRegistration, Query, QueryReply, Registration, Response};
+use wmall_proto::rpc::{
+    Ack, Condition, DiskRegistration, Query, QueryReply, Registration, Response,
+};
 use wmall_proto::{
-    BucketName, ChunkId, DiskId, ErrorCode, Incarnation, NodeName, PgId, PoolId, Release, RequestId,
-    RpcError, UploadId, codec,
+    BucketName, ChunkId, DiskId, ErrorCode, Incarnation, NodeName, PgId, PoolId, Release,
+    RequestId, RpcError, UploadId, codec,
 };
 
 use super::*;
@@ -41,7 +43,10 @@ const CHUNK: u32 = 65_536;
 
 /// Returns the user that uploads files in these tests.
 fn user() -> wmall_proto::identity::Actor {
-    wmall_proto::identity::Actor { role: wmall_proto::Role::Client, name: "user".parse().unwrap() }
+    wmall_proto::identity::Actor {
+        role: wmall_proto::Role::Client,
+        name: "user".parse().unwrap(),
+    }
 }
 
 /// Test harness that applies entries to a state machine at consecutive indexes.
@@ -57,7 +62,11 @@ impl Machine {
     /// a bucket `b`.
     fn new() -> Self {
         let state = State::open(Box::new(MemoryStore::default())).unwrap();
-        let mut machine = Self { state, index: 0, ahead_ms: 0 };
+        let mut machine = Self {
+            state,
+            index: 0,
+            ahead_ms: 0,
+        };
         for i in 1..=4u8 {
             machine.register(i, i).unwrap();
         }
@@ -65,24 +74,48 @@ impl Machine {
         let rows = vec![vec![DiskId(1), DiskId(2), DiskId(3)]];
         let name = "3x".parse().unwrap();
         let scheme = "3x".parse().unwrap();
-        machine.run(Command::CreatePool { name, scheme, pg_bits: 0, rows, based_on }).unwrap();
+        machine
+            .run(Command::CreatePool {
+                name,
+                scheme,
+                pg_bits: 0,
+                rows,
+                based_on,
+            })
+            .unwrap();
         let (name, pool) = ("b".parse().unwrap(), "3x".parse().unwrap());
-        let rules = BucketRules { undelete_ms: 100, ..BucketRules::default() };
-        machine.run(Command::CreateBucket { name, pool, rules }).unwrap();
+        let rules = BucketRules {
+            undelete_ms: 100,
+            ..BucketRules::default()
+        };
+        machine
+            .run(Command::CreateBucket { name, pool, rules })
+            .unwrap();
         machine
     }
 
     fn apply(&mut self, items: Vec<Envelope>) -> Vec<Result<Response, RpcError>> {
         self.index += 1;
         let log_id = LogId::new(1, 1, self.index);
-        let bytes = codec::encode(&Batch { now_ms: self.index + self.ahead_ms, items });
-        let outputs = self.state.apply(vec![(log_id, Entry::Commands(bytes.into()))]).unwrap();
+        let bytes = codec::encode(&Batch {
+            now_ms: self.index + self.ahead_ms,
+            items,
+        });
+        let outputs = self
+            .state
+            .apply(vec![(log_id, Entry::Commands(bytes.into()))])
+            .unwrap();
         let answers: Vec<Vec<u8>> = codec::decode(&outputs[0]).unwrap();
         answers.iter().map(|a| codec::decode(a).unwrap()).collect()
     }
 
     fn run(&mut self, command: Command) -> Result<Response, RpcError> {
-        self.apply(vec![Envelope { request: None, by: None, command }]).remove(0)
+        self.apply(vec![Envelope {
+            request: None,
+            by: None,
+            command,
+        }])
+        .remove(0)
     }
 
     /// Registers node `i` with one disk of incarnation `life`. Nodes alternate between zones `z0` and `z1`.
@@ -91,14 +124,27 @@ impl Machine {
     }
 
     /// Applies a registration. `older` lists the disks that the leader found to be stale copies.
-    fn register_as(&mut self, registration: Registration, older: &[DiskId]) -> Result<Response, RpcError> {
+    fn register_as(
+        &mut self,
+        registration: Registration,
+        older: &[DiskId],
+    ) -> Result<Response, RpcError> {
         let replaces = self.state.process_of(&registration.node);
-        self.run(Command::Register { registration, replaces, older: older.to_vec() })
+        self.run(Command::Register {
+            registration,
+            replaces,
+            older: older.to_vec(),
+        })
     }
 
     /// Returns every key-value pair in the database.
     fn pairs(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
-        self.state.store.scan(b"", None, usize::MAX).unwrap().into_iter().collect()
+        self.state
+            .store
+            .scan(b"", None, usize::MAX)
+            .unwrap()
+            .into_iter()
+            .collect()
     }
 
     /// Asserts that the in-memory state equals what a restart would load from the database.
@@ -117,7 +163,10 @@ impl Machine {
     }
 
     fn states(&self, chunk: ChunkId) -> Vec<PieceState> {
-        match self.state.query(&Query::Chunk(chunk), &UnavailableDisks::new()) {
+        match self
+            .state
+            .query(&Query::Chunk(chunk), &UnavailableDisks::new())
+        {
             Ok(QueryReply::Chunk(views)) => views[0].pieces.iter().map(|p| p.state).collect(),
             other => panic!("{other:?}"),
         }
@@ -147,13 +196,35 @@ impl Machine {
 
     /// Reads all pages of one listing of a disk's most urgent groups, skipping `but`. Returns the chunks, the
     /// groups and the Raft index.
-    fn most_urgent(&self, disk: DiskId, but: &[(PoolId, PgId)]) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
+    fn most_urgent(
+        &self,
+        disk: DiskId,
+        but: &[(PoolId, PgId)],
+    ) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
         let (mut all, mut after, mut first) = (Vec::new(), None, None);
         loop {
-            let known = first.as_ref().map_or_else(Vec::new, |(groups, _): &(Vec<_>, u64)| groups.clone());
-            let listing = Listing { groups: &known, exclude: but, after: after.as_ref() };
-            let listed = self.state.list_missing(disk, listing, &UnavailableDisks::new()).unwrap();
-            let Response::Missing { pieces, next, groups, as_of, .. } = listed else { panic!("{listed:?}") };
+            let known = first
+                .as_ref()
+                .map_or_else(Vec::new, |(groups, _): &(Vec<_>, u64)| groups.clone());
+            let listing = Listing {
+                groups: &known,
+                exclude: but,
+                after: after.as_ref(),
+            };
+            let listed = self
+                .state
+                .list_missing(disk, listing, &UnavailableDisks::new())
+                .unwrap();
+            let Response::Missing {
+                pieces,
+                next,
+                groups,
+                as_of,
+                ..
+            } = listed
+            else {
+                panic!("{listed:?}")
+            };
             first.get_or_insert((groups, as_of));
             all.extend(pieces.into_iter().map(|p| p.chunk));
             after = next;
@@ -165,12 +236,26 @@ impl Machine {
     }
 
     fn close(&mut self, disk: u32, pieces: &[ChunkId], clean: Vec<(PoolId, PgId)>, as_of: u64) {
-        let slot =
-            |c: &ChunkId| self.state.topology().row_of(POOL, c).unwrap().1.slot_of(DiskId(disk)).unwrap();
+        let slot = |c: &ChunkId| {
+            self.state
+                .topology()
+                .row_of(POOL, c)
+                .unwrap()
+                .1
+                .slot_of(DiskId(disk))
+                .unwrap()
+        };
         let pieces = pieces.iter().map(|c| fetched(slot(c), *c)).collect();
         let incarnation = self.state.topology().disks[&DiskId(disk)].incarnation;
         let disk = DiskId(disk);
-        self.run(Command::CloseTickets { disk, incarnation, pieces, clean, as_of }).unwrap();
+        self.run(Command::CloseTickets {
+            disk,
+            incarnation,
+            pieces,
+            clean,
+            as_of,
+        })
+        .unwrap();
     }
 
     /// Releases all queued chunk lists, as the garbage collector would.
@@ -217,7 +302,12 @@ fn id(n: u64) -> ChunkId {
 
 /// Builds a backfilled replica of `chunk` for `slot`.
 fn fetched(slot: u8, chunk: ChunkId) -> FetchedPiece {
-    FetchedPiece { pool: POOL, chunk, slot, digest: chunk.0 }
+    FetchedPiece {
+        pool: POOL,
+        chunk,
+        slot,
+        digest: chunk.0,
+    }
 }
 
 /// Builds chunk `n` with a receipt for each of `slots`, from the slot's original disk.
@@ -228,7 +318,13 @@ fn chunk(n: u64, slots: &[u8]) -> PromisedChunk {
         incarnation: Incarnation([slot + 1; 16]),
     };
     let promises = slots.iter().map(promise).collect();
-    PromisedChunk { id: id(n), length: CHUNK, row_version: 1, digests: vec![], promises }
+    PromisedChunk {
+        id: id(n),
+        length: CHUNK,
+        row_version: 1,
+        digests: vec![],
+        promises,
+    }
 }
 
 /// Builds the blocks of a manifest, each with receipts for all slots.
@@ -271,19 +367,38 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
     let mut m = Machine::new();
     let few = Err(ErrorCode::TooFewReceipts);
     assert_eq!(code(m.commit(vec![chunk(1, &[0])], Ack::Quorum)), few);
-    assert_eq!(code(m.commit(vec![chunk(1, &[0, 2])], Ack::Quorum)), few, "both in one zone");
+    assert_eq!(
+        code(m.commit(vec![chunk(1, &[0, 2])], Ack::Quorum)),
+        few,
+        "both in one zone"
+    );
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::All)), few);
     let mut twice = chunk(1, &[0, 0]);
     twice.promises[1].slot = 1;
-    assert_eq!(code(m.commit(vec![twice], Ack::Quorum)), few, "one disk is not two slots");
+    assert_eq!(
+        code(m.commit(vec![twice], Ack::Quorum)),
+        few,
+        "one disk is not two slots"
+    );
     let mut old = chunk(1, &[0, 1]);
     old.promises[1].incarnation = Incarnation([99; 16]);
-    assert_eq!(code(m.commit(vec![old], Ack::Quorum)), few, "a promise of a wiped disk");
+    assert_eq!(
+        code(m.commit(vec![old], Ack::Quorum)),
+        few,
+        "a promise of a wiped disk"
+    );
     assert_eq!(m.state.counters().1.files, 0);
-    assert_eq!(m.state.read().groups.values().sum::<u64>(), 0, "refusals change nothing");
+    assert_eq!(
+        m.state.read().groups.values().sum::<u64>(),
+        0,
+        "refusals change nothing"
+    );
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
     assert_eq!(code(m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All)), Ok(()));
-    assert_eq!(m.states(id(1)), [PieceState::Live, PieceState::Live, PieceState::Missing]);
+    assert_eq!(
+        m.states(id(1)),
+        [PieceState::Live, PieceState::Live, PieceState::Missing]
+    );
     assert_eq!(m.states(id(2)), [PieceState::Live; 3]);
     assert_eq!((m.tickets(), m.missing(3).0), (1, vec![id(1)]));
 }
@@ -296,13 +411,31 @@ fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     assert_eq!(m.tickets(), 0);
     let disk = DiskId(2);
-    let reported = [1, 77].map(|n| PoolChunk { pool: POOL, chunk: id(n) });
+    let reported = [1, 77].map(|n| PoolChunk {
+        pool: POOL,
+        chunk: id(n),
+    });
     assert_eq!(m.state.unreported(disk, &reported).unwrap(), reported[..1]);
-    m.run(Command::ReportBad { disk, chunks: vec![(POOL, id(1)), (POOL, id(77))] }).unwrap();
-    assert_eq!(m.missing(2).0, [id(1)], "and nothing for a chunk that nobody committed");
-    assert!(m.state.unreported(disk, &reported).unwrap().is_empty(), "who says it again makes no entry");
+    m.run(Command::ReportBad {
+        disk,
+        chunks: vec![(POOL, id(1)), (POOL, id(77))],
+    })
+    .unwrap();
+    assert_eq!(
+        m.missing(2).0,
+        [id(1)],
+        "and nothing for a chunk that nobody committed"
+    );
+    assert!(
+        m.state.unreported(disk, &reported).unwrap().is_empty(),
+        "who says it again makes no entry"
+    );
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    assert_eq!(m.tickets(), 1, "a receipt from before the rot was found proves nothing");
+    assert_eq!(
+        m.tickets(),
+        1,
+        "a receipt from before the rot was found proves nothing"
+    );
     m.close(2, &[id(1)], vec![], 0);
     assert_eq!(m.tickets(), 1, "a ticket from after the listing stays");
     m.close(2, &[id(1)], vec![], m.index);
@@ -321,7 +454,9 @@ fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
 fn a_wiped_disk_is_dirty_until_its_listing_is_worked_off() {
     let mut m = Machine::new();
     let chunks: Vec<PromisedChunk> = (0..2500).map(|n| chunk(n, &[0, 1, 2])).collect();
-    let Command::CommitFile { chunks, .. } = file(chunks, Ack::All) else { panic!("a file") };
+    let Command::CommitFile { chunks, .. } = file(chunks, Ack::All) else {
+        panic!("a file")
+    };
     // The manifest block is stored like any other chunk.
     let mut expected: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
     m.commit(chunks[..2500].to_vec(), Ack::All).unwrap();
@@ -338,7 +473,8 @@ fn a_wiped_disk_is_dirty_until_its_listing_is_worked_off() {
 #[test]
 fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
     let mut m = Machine::new();
-    m.commit((0..1024).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum).unwrap();
+    m.commit((0..1024).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
+        .unwrap();
     assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 0));
     m.commit(vec![chunk(5000, &[0, 1])], Ack::Quorum).unwrap();
     assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 1));
@@ -363,19 +499,35 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
     let rows = rows.map(|row| row.map(DiskId).to_vec()).to_vec();
     let (name, scheme) = ("other".parse().unwrap(), "3x".parse().unwrap());
     let based_on = m.state.topology().version;
-    m.run(Command::CreatePool { name, scheme, pg_bits: 1, rows, based_on }).unwrap();
+    m.run(Command::CreatePool {
+        name,
+        scheme,
+        pg_bits: 1,
+        rows,
+        based_on,
+    })
+    .unwrap();
     m.register(1, 11).unwrap();
     m.register(3, 33).unwrap();
     let (_, first, _) = m.most_urgent(DiskId(1), &[]);
-    assert_eq!(first, [(POOL, PgId(0)), (other, PgId(1))], "one copy is left of these");
+    assert_eq!(
+        first,
+        [(POOL, PgId(0)), (other, PgId(1))],
+        "one copy is left of these"
+    );
     let (_, second, _) = m.most_urgent(DiskId(1), &first);
     assert_eq!(second, [(other, PgId(0))], "and two of this one");
     let all = [first, second].concat();
     assert_eq!(m.most_urgent(DiskId(1), &all).1, []);
     // Groups with no reachable source must not delay the others.
     let silent: UnavailableDisks = [DiskId(2), DiskId(3)].into();
-    let listed = m.state.list_missing(DiskId(1), Listing::default(), &silent).unwrap();
-    let Response::Missing { groups, dirty, .. } = listed else { panic!("{listed:?}") };
+    let listed = m
+        .state
+        .list_missing(DiskId(1), Listing::default(), &silent)
+        .unwrap();
+    let Response::Missing { groups, dirty, .. } = listed else {
+        panic!("{listed:?}")
+    };
     assert_eq!((&groups, &dirty), (&vec![(other, PgId(0))], &groups));
 }
 
@@ -385,9 +537,23 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
 fn group_with_only_tickets_is_not_listed_as_dirty() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
-    let listed = m.state.list_missing(DiskId(3), Listing::default(), &UnavailableDisks::new()).unwrap();
-    let Response::Missing { groups, dirty, pieces, .. } = listed else { panic!("{listed:?}") };
-    assert_eq!((groups.len(), dirty.len(), pieces.is_empty()), (1, 0, false));
+    let listed = m
+        .state
+        .list_missing(DiskId(3), Listing::default(), &UnavailableDisks::new())
+        .unwrap();
+    let Response::Missing {
+        groups,
+        dirty,
+        pieces,
+        ..
+    } = listed
+    else {
+        panic!("{listed:?}")
+    };
+    assert_eq!(
+        (groups.len(), dirty.len(), pieces.is_empty()),
+        (1, 0, false)
+    );
 }
 
 #[test]
@@ -403,44 +569,101 @@ fn a_request_id_gets_one_answer_and_one_effect() {
         },
     };
     // Retries get the first response, both within one entry and in a later one.
-    assert_eq!(m.apply(vec![item(), item()]), [Ok(Response::Done), Ok(Response::Done)]);
+    assert_eq!(
+        m.apply(vec![item(), item()]),
+        [Ok(Response::Done), Ok(Response::Done)]
+    );
     assert_eq!(m.apply(vec![item()]), [Ok(Response::Done)]);
-    let other = Envelope { request: Some(RequestId::new(6, [6; 10])), ..item() };
-    assert_eq!(code(m.apply(vec![other]).remove(0)), Err(ErrorCode::AlreadyExists));
+    let other = Envelope {
+        request: Some(RequestId::new(6, [6; 10])),
+        ..item()
+    };
+    assert_eq!(
+        code(m.apply(vec![other]).remove(0)),
+        Err(ErrorCode::AlreadyExists)
+    );
 }
 
 #[test]
 fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
     let mut m = Machine::new();
-    let all: Vec<PromisedChunk> =
-        (0..MAX_CHUNKS_PER_COMMIT as u64 + 10).map(|n| chunk(n, &[0, 1, 2])).collect();
+    let all: Vec<PromisedChunk> = (0..MAX_CHUNKS_PER_COMMIT as u64 + 10)
+        .map(|n| chunk(n, &[0, 1, 2]))
+        .collect();
     let whole = file(all.clone(), Ack::All);
-    let Command::CommitFile { file: whole, .. } = whole else { panic!("a file") };
+    let Command::CommitFile { file: whole, .. } = whole else {
+        panic!("a file")
+    };
     let ids = all.iter().map(|c| c.id).collect();
     let blocks = blocks(&Manifest::new(whole.size, CHUNK, ids).unwrap());
     let (first, rest) = all.split_at(MAX_CHUNKS_PER_COMMIT);
-    let (first, rest) = ([first, &blocks[..1]].concat(), [rest, &blocks[1..]].concat());
-    let FileCommit { upload, id: file_id, ack, .. } = whole;
-    let last =
-        |parts| Command::CommitFile { file: FileCommit { parts, ..whole.clone() }, chunks: rest.clone() };
-    assert_eq!(code(m.run(last(1))), Err(ErrorCode::NotFound), "the part has not come");
+    let (first, rest) = (
+        [first, &blocks[..1]].concat(),
+        [rest, &blocks[1..]].concat(),
+    );
+    let FileCommit {
+        upload,
+        id: file_id,
+        ack,
+        ..
+    } = whole;
+    let last = |parts| Command::CommitFile {
+        file: FileCommit {
+            parts,
+            ..whole.clone()
+        },
+        chunks: rest.clone(),
+    };
+    assert_eq!(
+        code(m.run(last(1))),
+        Err(ErrorCode::NotFound),
+        "the part has not come"
+    );
     let part = |pool| Command::CommitPart {
-        part: PartCommit { owner: user(), upload, pool, part: 0, bucket: None, ack },
+        part: PartCommit {
+            owner: user(),
+            upload,
+            pool,
+            part: 0,
+            bucket: None,
+            ack,
+        },
         chunks: first.clone(),
     };
     assert_eq!(code(m.run(part(PoolId(9)))), Err(ErrorCode::NotFound));
     m.run(part(POOL)).unwrap();
-    assert!(m.state.query(&Query::File { id: file_id, first: 0 }, &UnavailableDisks::new()).is_err());
-    assert_eq!(code(m.run(last(0))), Err(ErrorCode::BadRequest), "another file without its part");
+    assert!(
+        m.state
+            .query(
+                &Query::File {
+                    id: file_id,
+                    first: 0
+                },
+                &UnavailableDisks::new()
+            )
+            .is_err()
+    );
+    assert_eq!(
+        code(m.run(last(0))),
+        Err(ErrorCode::BadRequest),
+        "another file without its part"
+    );
     m.run(last(1)).unwrap();
-    let page = |first| match m.state.query(&Query::File { id: file_id, first }, &UnavailableDisks::new()) {
+    let page = |first| match m.state.query(
+        &Query::File { id: file_id, first },
+        &UnavailableDisks::new(),
+    ) {
         Ok(QueryReply::File(page)) => page.chunks,
         other => panic!("{other:?}"),
     };
     let mut ids = page(0);
     ids.extend(page(ids.len() as u64));
     assert_eq!(ids, all.iter().map(|c| c.id).collect::<Vec<_>>());
-    assert_eq!(code(m.run(last(1))), Err(ErrorCode::NotFound), "the part is gone with its commit");
+    assert_eq!(
+        code(m.run(last(1))),
+        Err(ErrorCode::NotFound),
+        "the part is gone with its commit"
+    );
 }
 
 #[test]
@@ -462,16 +685,27 @@ fn names_move_and_buckets_count() {
     };
     assert_eq!(bucket(&m), (2, 2 * u64::from(CHUNK)));
     let references = |m: &Machine, n: u64| {
-        let Command::CommitFile { file, .. } = file(vec![chunk(n, &[])], Ack::All) else { panic!() };
+        let Command::CommitFile { file, .. } = file(vec![chunk(n, &[])], Ack::All) else {
+            panic!()
+        };
         let id = file.id;
-        match m.state.query(&Query::File { id, first: 0 }, &UnavailableDisks::new()) {
+        match m
+            .state
+            .query(&Query::File { id, first: 0 }, &UnavailableDisks::new())
+        {
             Ok(QueryReply::File(page)) => page.record.references,
             other => panic!("{other:?}"),
         }
     };
     // The noncurrent version of `x` still references its file.
     assert_eq!((references(&m, 1), references(&m, 2)), (1, 2));
-    assert_eq!(code(m.run(Command::RemoveBucket { name: b(), purge: true })), Err(ErrorCode::NotEmpty));
+    assert_eq!(
+        code(m.run(Command::RemoveBucket {
+            name: b(),
+            purge: true
+        })),
+        Err(ErrorCode::NotEmpty)
+    );
 }
 
 fn b() -> BucketName {
@@ -481,7 +715,8 @@ fn b() -> BucketName {
 #[test]
 fn a_dump_loads_into_the_same_state() {
     let mut m = Machine::new();
-    m.commit((0..50).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum).unwrap();
+    m.commit((0..50).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
+        .unwrap();
     m.register(3, 44).unwrap();
     let mut pairs = Vec::new();
     let applied = m.state.dump(|k, v| {

@@ -16,7 +16,13 @@ fn row(m: &Machine) -> wmall_proto::PgRow {
 /// Moves slot 0 to disk `to`.
 fn move_to(m: &mut Machine, to: u32) {
     let row_version = row(m).version;
-    let planned = SlotMove { group: GROUP, slot: 0, to: DiskId(to), row_version, reason: Reason::Lost };
+    let planned = SlotMove {
+        group: GROUP,
+        slot: 0,
+        to: DiskId(to),
+        row_version,
+        reason: Reason::Lost,
+    };
     m.run(Command::MoveSlots(vec![planned])).unwrap();
 }
 
@@ -35,8 +41,12 @@ fn close(m: &mut Machine, disk: u32, chunks: &[ChunkId], clean: bool, as_of: u64
 /// index.
 fn released_since(m: &Machine, disk: u32, place: (u64, u64)) -> bool {
     let page = m.state.feed(place, &[DiskId(disk)]).1;
-    let wmall_proto::feed::FeedPage::Items { items, .. } = page else { panic!("{page:?}") };
-    items.iter().any(|item| matches!(item, FeedItem::Released { .. }))
+    let wmall_proto::feed::FeedPage::Items { items, .. } = page else {
+        panic!("{page:?}")
+    };
+    items
+        .iter()
+        .any(|item| matches!(item, FeedItem::Released { .. }))
 }
 
 fn released(m: &Machine, disk: u32) -> bool {
@@ -49,8 +59,15 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
     let moved_at = m.index;
-    let source = Source { disk: DiskId(1), since: moved_at, vouched: true };
-    assert_eq!((row(&m).slots[0], row(&m).sources[0].clone()), (DiskId(4), vec![source]));
+    let source = Source {
+        disk: DiskId(1),
+        since: moved_at,
+        vouched: true,
+    };
+    assert_eq!(
+        (row(&m).slots[0], row(&m).sources[0].clone()),
+        (DiskId(4), vec![source])
+    );
     let grades = |m: &Machine, silent: &[u32]| {
         let silent: UnavailableDisks = silent.iter().map(|&d| DiskId(d)).collect();
         let g = m.state.grades(&silent).unwrap();
@@ -58,8 +75,16 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
     };
     // Two chunks: the data chunk and the manifest block.
     assert_eq!(grades(&m, &[]), (2, 0, 0));
-    assert_eq!(grades(&m, &[1]), (0, 2, 0), "without its source the slot has nothing");
-    assert_eq!(grades(&m, &[4]), (0, 2, 0), "what comes from now on is on the new disk only");
+    assert_eq!(
+        grades(&m, &[1]),
+        (0, 2, 0),
+        "without its source the slot has nothing"
+    );
+    assert_eq!(
+        grades(&m, &[4]),
+        (0, 2, 0),
+        "what comes from now on is on the new disk only"
+    );
     let (mut listed, groups, as_of) = m.missing(4);
     listed.sort();
     assert_eq!((listed.contains(&id(1)), groups), (true, vec![GROUP]));
@@ -71,7 +96,10 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
     assert_eq!(m.state.work_of(&[DiskId(4), DiskId(1)]), [DiskId(4)]);
     close(&mut m, 4, &[id(1)], true, as_of);
     assert_eq!(row(&m).dirty_at[0], None);
-    assert!(!row(&m).sources[0].is_empty() && !released(&m, 1), "a ticket is open");
+    assert!(
+        !row(&m).sources[0].is_empty() && !released(&m, 1),
+        "a ticket is open"
+    );
     let ((left, _, as_of), now) = (m.missing(4), m.index);
     assert!(left.contains(&id(2)) && as_of == now);
     close(&mut m, 4, &left, false, as_of);
@@ -99,9 +127,21 @@ fn moves_are_judged_against_the_row_of_the_moment() {
         planned(7, 4, version),
     ];
     m.run(Command::MoveSlots(bad.to_vec())).unwrap();
-    assert_eq!(row(&m).version, version, "stale, itself, a node of the row, unknown disk, unknown slot");
-    m.run(Command::MoveSlots(vec![planned(0, 4, version), planned(1, 1, version)])).unwrap();
-    assert_eq!((row(&m).version, row(&m).slots[1]), (version + 1, DiskId(2)), "one at a time");
+    assert_eq!(
+        row(&m).version,
+        version,
+        "stale, itself, a node of the row, unknown disk, unknown slot"
+    );
+    m.run(Command::MoveSlots(vec![
+        planned(0, 4, version),
+        planned(1, 1, version),
+    ]))
+    .unwrap();
+    assert_eq!(
+        (row(&m).version, row(&m).slots[1]),
+        (version + 1, DiskId(2)),
+        "one at a time"
+    );
 }
 
 #[test]
@@ -120,8 +160,15 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
     (to_new.promises[0].disk, to_new.promises[0].incarnation) = (DiskId(4), Incarnation([4; 16]));
     m.commit(vec![to_new], Ack::All).unwrap();
     move_to(&mut m, 5);
-    let sources: Vec<(u32, bool)> = row(&m).sources[0].iter().map(|s| (s.disk.0, s.vouched)).collect();
-    assert_eq!(sources, [(4, false), (1, false)], "chunk 2 is on disk 4 and nowhere else");
+    let sources: Vec<(u32, bool)> = row(&m).sources[0]
+        .iter()
+        .map(|s| (s.disk.0, s.vouched))
+        .collect();
+    assert_eq!(
+        sources,
+        [(4, false), (1, false)],
+        "chunk 2 is on disk 4 and nowhere else"
+    );
     assert!(!released(&m, 4) && !released(&m, 1));
     assert_eq!(m.state.grades(&UnavailableDisks::new()).unwrap().stable, 0);
 }
@@ -129,15 +176,28 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
 #[test]
 fn bad_piece_on_a_source_counts_as_missing_but_is_not_backfilled() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2])], Ack::All)
+        .unwrap();
     move_to(&mut m, 4);
-    m.run(Command::ReportBad { disk: DiskId(1), chunks: vec![(POOL, id(1))] }).unwrap();
+    m.run(Command::ReportBad {
+        disk: DiskId(1),
+        chunks: vec![(POOL, id(1))],
+    })
+    .unwrap();
     let grades = m.state.grades(&UnavailableDisks::new()).unwrap();
     assert_eq!((grades.stable, grades.warning), (2, 1));
-    assert_eq!(m.state.work_of(&[DiskId(1)]), [], "it need not fetch what it gives away");
+    assert_eq!(
+        m.state.work_of(&[DiskId(1)]),
+        [],
+        "it need not fetch what it gives away"
+    );
     let (_, _, as_of) = m.missing(4);
     close(&mut m, 4, &[id(1), id(2)], true, as_of);
-    assert_eq!((m.tickets(), row(&m).sources[0].clone()), (0, vec![]), "its tickets go with it");
+    assert_eq!(
+        (m.tickets(), row(&m).sources[0].clone()),
+        (0, vec![]),
+        "its tickets go with it"
+    );
     m.assert_same_after_reload();
 }
 
@@ -147,7 +207,10 @@ fn deletion_held_back_keeps_sources() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
     m.state.begin_again(Membership::default()).unwrap();
-    assert!(!row(&m).sources[0][0].vouched, "the move may have ended since");
+    assert!(
+        !row(&m).sources[0][0].vouched,
+        "the move may have ended since"
+    );
     let (_, _, as_of) = m.missing(4);
     close(&mut m, 4, &[id(1)], true, as_of);
     assert!(!row(&m).sources[0].is_empty());
@@ -162,24 +225,41 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     use wmall_proto::event::{EventKind, MAX_EVENTS};
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    m.run(Command::RecordDisks { down: vec![DiskId(1)], back: vec![] }).unwrap();
-    m.run(Command::RecordDisks { down: vec![DiskId(1)], back: vec![DiskId(2)] }).unwrap();
+    m.run(Command::RecordDisks {
+        down: vec![DiskId(1)],
+        back: vec![],
+    })
+    .unwrap();
+    m.run(Command::RecordDisks {
+        down: vec![DiskId(1)],
+        back: vec![DiskId(2)],
+    })
+    .unwrap();
     move_to(&mut m, 4);
     let (left, _, as_of) = m.missing(4);
     close(&mut m, 4, &left, true, as_of);
-    m.run(Command::ReportBad { disk: DiskId(4), chunks: vec![(POOL, id(1))] }).unwrap();
+    m.run(Command::ReportBad {
+        disk: DiskId(4),
+        chunks: vec![(POOL, id(1))],
+    })
+    .unwrap();
     let conditions = |halted, moving| {
         let (level, ratio_ppm) = (CapacityLevel::Warning, 710_000);
-        Command::RecordConditions { level, ratio_ppm, halted, moving }
+        Command::RecordConditions {
+            level,
+            ratio_ppm,
+            halted,
+            moving,
+        }
     };
     m.run(conditions(Some((2, 5)), true)).unwrap();
     m.run(conditions(Some((2, 5)), true)).unwrap();
     m.run(conditions(None, false)).unwrap();
     m.run(conditions(None, false)).unwrap();
-    let events = |m: &Machine, first| match m
-        .state
-        .query(&Query::Events { first, limit: 100 }, &UnavailableDisks::new())
-    {
+    let events = |m: &Machine, first| match m.state.query(
+        &Query::Events { first, limit: 100 },
+        &UnavailableDisks::new(),
+    ) {
         Ok(QueryReply::Events { events, .. }) => events,
         other => panic!("{other:?}"),
     };
@@ -193,15 +273,27 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
         "moves_arrived",
         "repair_resumed",
     ];
-    assert_eq!(kinds, expected, "each once, and nothing where nothing changed");
+    assert_eq!(
+        kinds, expected,
+        "each once, and nothing where nothing changed"
+    );
     for n in 0..MAX_EVENTS {
-        let (down, back) = if n % 2 == 0 { (vec![DiskId(2)], vec![]) } else { (vec![], vec![DiskId(2)]) };
+        let (down, back) = if n % 2 == 0 {
+            (vec![DiskId(2)], vec![])
+        } else {
+            (vec![], vec![DiskId(2)])
+        };
         m.run(Command::RecordDisks { down, back }).unwrap();
     }
     let first = &events(&m, 1)[0];
-    assert_eq!((first.number, &first.what), (8, &EventKind::DiskDown { disk: DiskId(2) }));
+    assert_eq!(
+        (first.number, &first.what),
+        (8, &EventKind::DiskDown { disk: DiskId(2) })
+    );
     let mut auditor = Auditor::default();
-    m.pairs().iter().for_each(|(key, value)| auditor.take(key, value).unwrap());
+    m.pairs()
+        .iter()
+        .for_each(|(key, value)| auditor.take(key, value).unwrap());
     assert_eq!(auditor.finish().troubles, Vec::<String>::new());
 }
 
@@ -220,14 +312,22 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
         let (left, _, as_of) = m.missing(to);
         close(&mut m, to, &left, true, as_of);
     }
-    let told = |m: &Machine| match m
-        .state
-        .query(&Query::Events { first: 1, limit: 100 }, &UnavailableDisks::new())
-    {
-        Ok(QueryReply::Events { events, .. }) => events.into_iter().map(|e| e.what).collect::<Vec<_>>(),
+    let told = |m: &Machine| match m.state.query(
+        &Query::Events {
+            first: 1,
+            limit: 100,
+        },
+        &UnavailableDisks::new(),
+    ) {
+        Ok(QueryReply::Events { events, .. }) => {
+            events.into_iter().map(|e| e.what).collect::<Vec<_>>()
+        }
         other => panic!("{other:?}"),
     };
-    let moves = |slots| EventKind::SlotsMove { reason: "lost".into(), slots };
+    let moves = |slots| EventKind::SlotsMove {
+        reason: "lost".into(),
+        slots,
+    };
     assert_eq!(told(&m), [moves(1), moves(60), moves(60), moves(60)]);
     let rest = Command::RecordConditions {
         level: wmall_proto::capacity::CapacityLevel::Safe,
@@ -236,7 +336,10 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
         moving: false,
     };
     m.run(rest).unwrap();
-    let arrived = |disk| EventKind::MovesArrived { disk: DiskId(disk), slots: 100 };
+    let arrived = |disk| EventKind::MovesArrived {
+        disk: DiskId(disk),
+        slots: 100,
+    };
     assert_eq!(told(&m)[4..], [moves(19), arrived(1), arrived(4)]);
     m.assert_same_after_reload();
 }
@@ -252,13 +355,24 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
     let few = Err(ErrorCode::TooFewReceipts);
     let mut late = chunk(1, &[0, 1]);
     late.promises[0].incarnation = Incarnation([77; 16]);
-    assert_eq!(code(m.commit(vec![late], Ack::Quorum)), few, "of another life");
+    assert_eq!(
+        code(m.commit(vec![late], Ack::Quorum)),
+        few,
+        "of another life"
+    );
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
     assert_eq!(
-        row(&m).sources[0].iter().map(|s| (s.disk, s.vouched)).collect::<Vec<_>>(),
+        row(&m).sources[0]
+            .iter()
+            .map(|s| (s.disk, s.vouched))
+            .collect::<Vec<_>>(),
         [(DiskId(1), false)]
     );
-    assert_eq!(m.states(id(1))[0], PieceState::Missing, "it counts where it should be");
+    assert_eq!(
+        m.states(id(1))[0],
+        PieceState::Missing,
+        "it counts where it should be"
+    );
     let (left, _, as_of) = m.missing(4);
     assert!(left.contains(&id(1)));
     close(&mut m, 4, &left, false, as_of);
@@ -276,7 +390,11 @@ fn a_disk_that_failed_counts_again_once_it_has_been_looked_through() {
     let g = m.state.grades(&UnavailableDisks::new()).unwrap();
     assert_eq!((g.stable, g.warning), (0, 2));
     let all: UnavailableDisks = [2, 3].map(DiskId).into();
-    assert_eq!(m.state.grades(&all).unwrap().lost, 0, "it may well be all there");
+    assert_eq!(
+        m.state.grades(&all).unwrap().lost,
+        0,
+        "it may well be all there"
+    );
     assert_eq!(m.state.work_of(&[DiskId(1)]), [DiskId(1)]);
     // A dirty slot is not turned into a merely unverified one.
     m.run(Command::MarkDirty(DiskId(2))).unwrap();

@@ -20,7 +20,10 @@ impl Machine {
         starts: u64,
         older: &[DiskId],
     ) -> RegisteredDisk {
-        let mut registration = Registration { process: [process; 16], ..registration(i, i) };
+        let mut registration = Registration {
+            process: [process; 16],
+            ..registration(i, i)
+        };
         registration.disks[0].starts = starts;
         match self.register_as(registration, older) {
             Ok(Response::Registered(disks)) => disks[0],
@@ -29,11 +32,19 @@ impl Machine {
     }
 
     fn copies_seen(&self) -> usize {
-        let query = Query::Events { first: 1, limit: 100 };
-        let Ok(QueryReply::Events { events, .. }) = self.state.query(&query, &UnavailableDisks::new()) else {
+        let query = Query::Events {
+            first: 1,
+            limit: 100,
+        };
+        let Ok(QueryReply::Events { events, .. }) =
+            self.state.query(&query, &UnavailableDisks::new())
+        else {
             panic!("no events")
         };
-        events.iter().filter(|e| matches!(e.what, EventKind::DiskCopied { .. })).count()
+        events
+            .iter()
+            .filter(|e| matches!(e.what, EventKind::DiskCopied { .. }))
+            .count()
     }
 
     fn is_disk_clean(&self, disk: u32) -> bool {
@@ -45,12 +56,27 @@ impl Machine {
 fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    let told = |starts| RegisteredDisk { id: DiskId(1), starts };
-    assert_eq!(m.register_with_starts(1, 10, 5), told(5), "a start counts on");
-    assert_eq!(m.register_with_starts(1, 10, 5), told(5), "the same process registers again");
+    let told = |starts| RegisteredDisk {
+        id: DiskId(1),
+        starts,
+    };
+    assert_eq!(
+        m.register_with_starts(1, 10, 5),
+        told(5),
+        "a start counts on"
+    );
+    assert_eq!(
+        m.register_with_starts(1, 10, 5),
+        told(5),
+        "the same process registers again"
+    );
     assert!(m.is_disk_clean(1) && m.copies_seen() == 0);
     // The disk is replaced by an older copy of itself.
-    assert_eq!(m.register_with_starts(1, 11, 3), told(6), "it goes on above all that any copy has had");
+    assert_eq!(
+        m.register_with_starts(1, 11, 3),
+        told(6),
+        "it goes on above all that any copy has had"
+    );
     assert!(!m.is_disk_clean(1) && m.copies_seen() == 1);
     let all = m.missing(1);
     assert!(!all.0.is_empty() && !all.1.is_empty());
@@ -64,12 +90,27 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     // A copy taken while the disk was in use has a plausible start count, but its journal ends too early.
     assert_eq!(
         m.register_with_stale_disks(3, 30, 2, &[DiskId(3)]),
-        RegisteredDisk { id: DiskId(3), starts: 2 }
+        RegisteredDisk {
+            id: DiskId(3),
+            starts: 2
+        }
     );
     assert!(!m.is_disk_clean(3) && m.copies_seen() == 3);
     // Two processes report the same start count, so the second has a duplicate.
-    assert_eq!(m.register_with_starts(2, 20, 9), RegisteredDisk { id: DiskId(2), starts: 9 });
-    assert_eq!(m.register_with_starts(2, 21, 9), RegisteredDisk { id: DiskId(2), starts: 10 });
+    assert_eq!(
+        m.register_with_starts(2, 20, 9),
+        RegisteredDisk {
+            id: DiskId(2),
+            starts: 9
+        }
+    );
+    assert_eq!(
+        m.register_with_starts(2, 21, 9),
+        RegisteredDisk {
+            id: DiskId(2),
+            starts: 10
+        }
+    );
     assert!(!m.is_disk_clean(2));
     m.assert_same_after_reload();
 }
@@ -78,12 +119,26 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
 fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
     let mut m = Machine::new();
     m.register_with_starts(1, 10, 5);
-    let registration = Registration { process: [11; 16], ..registration(1, 1) };
-    let late = Command::Register { registration, replaces: Some([1; 16]), older: vec![] };
+    let registration = Registration {
+        process: [11; 16],
+        ..registration(1, 1)
+    };
+    let late = Command::Register {
+        registration,
+        replaces: Some([1; 16]),
+        older: vec![],
+    };
     assert_eq!(code(m.run(late)), Err(ErrorCode::Busy));
-    assert_eq!(m.state.process_of(&NodeName::new("data-1").unwrap()), Some([10; 16]));
+    assert_eq!(
+        m.state.process_of(&NodeName::new("data-1").unwrap()),
+        Some([10; 16])
+    );
     m.state.begin_again(Membership::default()).unwrap();
-    assert_eq!(m.state.process_of(&NodeName::new("data-1").unwrap()), None, "all register anew");
+    assert_eq!(
+        m.state.process_of(&NodeName::new("data-1").unwrap()),
+        None,
+        "all register anew"
+    );
 }
 
 #[test]
@@ -92,7 +147,12 @@ fn a_wiped_disk_counts_its_starts_anew() {
     m.register_with_starts(1, 10, 50);
     m.register(1, 77).unwrap();
     assert_eq!(m.copies_seen(), 0, "another life is no copy");
-    assert_eq!(m.state.registered(&registration(1, 77)).map(|d| d[0].starts), Some(1));
+    assert_eq!(
+        m.state
+            .registered(&registration(1, 77))
+            .map(|d| d[0].starts),
+        Some(1)
+    );
 }
 
 #[test]
@@ -102,20 +162,33 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
     assert!(at(&m).now_ms > 0 && !at(&m).may_jump);
     let before = at(&m).now_ms;
     // An entry from a previous leader whose clock was behind.
-    let items = vec![Envelope { request: None, by: None, command: Command::Note { act: "x".into() } }];
+    let items = vec![Envelope {
+        request: None,
+        by: None,
+        command: Command::Note { act: "x".into() },
+    }];
     m.index += 1;
     let log_id = LogId::new(1, 1, m.index);
     let bytes = codec::encode(&Batch { now_ms: 1, items });
-    m.state.apply(vec![(log_id, Entry::Commands(bytes.into()))]).unwrap();
+    m.state
+        .apply(vec![(log_id, Entry::Commands(bytes.into()))])
+        .unwrap();
     assert_eq!(at(&m).now_ms, before);
     m.state.begin_again(Membership::default()).unwrap();
     assert_eq!(
         at(&m),
-        Clock { now_ms: before, may_jump: true },
+        Clock {
+            now_ms: before,
+            may_jump: true
+        },
         "how long ago that was, the nodes' clocks tell"
     );
     m.ahead_ms = 1_000_000;
-    m.run(Command::BeginEpoch { epoch: 3, rows_from: 1 << 50 }).unwrap();
+    m.run(Command::BeginEpoch {
+        epoch: 3,
+        rows_from: 1 << 50,
+    })
+    .unwrap();
     assert!(at(&m).now_ms > 1_000_000 && !at(&m).may_jump);
 }
 
@@ -127,7 +200,11 @@ fn asking(i: u8, zone: &str, disks: &[(&str, u32)]) -> Registration {
         weight,
         ..node.disks[0].clone()
     };
-    Registration { zone: zone.parse().unwrap(), disks: disks.iter().map(disk).collect(), ..node.clone() }
+    Registration {
+        zone: zone.parse().unwrap(),
+        disks: disks.iter().map(disk).collect(),
+        ..node.clone()
+    }
 }
 
 impl Machine {
@@ -135,7 +212,9 @@ impl Machine {
     fn weights(&self, node: &str) -> Vec<(u32, Option<u32>)> {
         let topology = self.state.topology();
         let disks = topology.disks.values().filter(|d| d.node.as_str() == node);
-        disks.map(|d| (d.weight, d.weight_waits.then_some(d.configured_weight))).collect()
+        disks
+            .map(|d| (d.weight, d.weight_waits.then_some(d.configured_weight)))
+            .collect()
     }
 
     fn operate(&mut self, operate: crate::command::Operate) -> Result<Response, ErrorCode> {
@@ -150,21 +229,47 @@ fn duplicate_process_is_reported_for_a_day() {
     let node = NodeName::new("data-1").unwrap();
     let at: wmall_proto::Address = "10.0.0.9:7".parse().unwrap();
     let seen = |m: &Machine, now_ms| {
-        m.state.clones(now_ms).into_iter().map(|c| (c.name.to_string(), c.refused)).collect::<Vec<_>>()
+        m.state
+            .clones(now_ms)
+            .into_iter()
+            .map(|c| (c.name.to_string(), c.refused))
+            .collect::<Vec<_>>()
     };
     assert!(m.state.is_news(&node, Some(&at), 0) && seen(&m, 0).is_empty());
-    m.run(Command::RecordClone { node: node.clone(), address: Some(at.clone()) }).unwrap();
+    m.run(Command::RecordClone {
+        node: node.clone(),
+        address: Some(at.clone()),
+    })
+    .unwrap();
     let now_ms = m.state.clones(0)[0].seen_ms;
-    assert_eq!(seen(&m, now_ms + DAY - 1), [("data-1".to_string(), Some(at.clone()))]);
-    assert!(seen(&m, now_ms + DAY).is_empty());
-    assert!(!m.state.is_news(&node, Some(&at), now_ms + 599_999), "it asks every five seconds");
-    assert!(
-        m.state.is_news(&node, None, now_ms + 15_000) && m.state.is_news(&node, Some(&at), now_ms + 600_000)
+    assert_eq!(
+        seen(&m, now_ms + DAY - 1),
+        [("data-1".to_string(), Some(at.clone()))]
     );
-    assert!(!m.state.is_news(&node, None, now_ms + 14_999), "nor are two that take turns worth more");
+    assert!(seen(&m, now_ms + DAY).is_empty());
+    assert!(
+        !m.state.is_news(&node, Some(&at), now_ms + 599_999),
+        "it asks every five seconds"
+    );
+    assert!(
+        m.state.is_news(&node, None, now_ms + 15_000)
+            && m.state.is_news(&node, Some(&at), now_ms + 600_000)
+    );
+    assert!(
+        !m.state.is_news(&node, None, now_ms + 14_999),
+        "nor are two that take turns worth more"
+    );
     let stranger = NodeName::new("data-99").unwrap();
-    m.run(Command::RecordClone { node: stranger, address: None }).unwrap();
-    assert_eq!(seen(&m, now_ms).len(), 1, "one that never registered is no node's second process");
+    m.run(Command::RecordClone {
+        node: stranger,
+        address: None,
+    })
+    .unwrap();
+    assert_eq!(
+        seen(&m, now_ms).len(),
+        1,
+        "one that never registered is no node's second process"
+    );
     m.assert_same_after_reload();
 }
 
@@ -173,45 +278,77 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     use crate::command::Operate;
     let mut m = Machine::new();
     // Every other node has one disk of weight 1.
-    m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[]).unwrap();
+    m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[])
+        .unwrap();
     assert_eq!(m.weights("data-5"), [(1, Some(1_000_000))]);
     let node = NodeName::new("data-5").unwrap();
     // An operator can decline the request.
     let no = DiskId(5);
-    m.operate(Operate::StageWeight { disk: no, weight: 1 }).unwrap();
+    m.operate(Operate::StageWeight {
+        disk: no,
+        weight: 1,
+    })
+    .unwrap();
     let version = m.state.draft().version;
     m.operate(Operate::ApplyLayout { version }).unwrap();
     assert_eq!(m.weights("data-5"), [(1, None)]);
-    m.register_as(asking(5, "z1", &[("d", 999_999)]), &[]).unwrap();
-    assert_eq!(m.weights("data-5"), [(1, Some(999_999))], "and is asked again for something else");
-    m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[]).unwrap();
+    m.register_as(asking(5, "z1", &[("d", 999_999)]), &[])
+        .unwrap();
+    assert_eq!(
+        m.weights("data-5"),
+        [(1, Some(999_999))],
+        "and is asked again for something else"
+    );
+    m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[])
+        .unwrap();
     // The limit holds across repeated registrations and any number of disks.
     let many: Vec<String> = (0..10).map(|i| format!("d{i}")).collect();
     let many: Vec<(&str, u32)> = many.iter().map(|name| (name.as_str(), 2)).collect();
     m.register_as(asking(5, "z1", &many), &[]).unwrap();
     let taken: u32 = m.weights("data-5").iter().map(|(weight, _)| weight).sum();
-    assert_eq!(taken, 3, "three times what others have: {:?}", m.weights("data-5"));
+    assert_eq!(
+        taken,
+        3,
+        "three times what others have: {:?}",
+        m.weights("data-5")
+    );
     // The node requests a different zone than it first registered with.
-    m.register_as(asking(5, "z0", &[("d", 1_000_000)]), &[]).unwrap();
+    m.register_as(asking(5, "z0", &[("d", 1_000_000)]), &[])
+        .unwrap();
     let zone = |m: &Machine| {
         let info = m.state.topology().nodes[&node].clone();
-        (info.zone.to_string(), info.waiting_zone.map(|zone| zone.to_string()))
+        (
+            info.zone.to_string(),
+            info.waiting_zone.map(|zone| zone.to_string()),
+        )
     };
     assert_eq!(zone(&m), ("z1".into(), Some("z0".into())));
     let again = asking(5, "z0", &[("d", 1_000_000)]);
-    assert!(m.state.registered(&again).is_some(), "to ask again changes nothing");
+    assert!(
+        m.state.registered(&again).is_some(),
+        "to ask again changes nothing"
+    );
     // The operator applies the reviewed draft. Later requests stay pending.
-    m.operate(Operate::StageWaiting { node: node.clone() }).unwrap();
+    m.operate(Operate::StageWaiting { node: node.clone() })
+        .unwrap();
     let draft = m.state.draft();
     assert_eq!(draft.zones, [(node.clone(), "z0".parse().unwrap())]);
-    m.register_as(asking(5, "z7", &[("d", 900_000)]), &[]).unwrap();
+    m.register_as(asking(5, "z7", &[("d", 900_000)]), &[])
+        .unwrap();
     assert_eq!(m.state.draft(), draft, "a node changes no draft");
-    m.operate(Operate::ApplyLayout { version: draft.version }).unwrap();
+    m.operate(Operate::ApplyLayout {
+        version: draft.version,
+    })
+    .unwrap();
     assert_eq!(m.weights("data-5")[0], (1_000_000, None));
     assert_eq!(zone(&m), ("z0".into(), Some("z7".into())));
     // The node reverts to its effective zone, so nothing is pending.
-    m.register_as(asking(5, "z0", &[("d", 800_000)]), &[]).unwrap();
-    assert_eq!((zone(&m), m.weights("data-5")[0]), (("z0".into(), None), (800_000, None)));
+    m.register_as(asking(5, "z0", &[("d", 800_000)]), &[])
+        .unwrap();
+    assert_eq!(
+        (zone(&m), m.weights("data-5")[0]),
+        (("z0".into(), None), (800_000, None))
+    );
     m.assert_same_after_reload();
 }
 
@@ -234,14 +371,23 @@ fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
     };
     m.run(Command::CreateToken(token)).unwrap();
     let name = NodeName::new("data-5").unwrap();
-    m.run(Command::UseToken { id, name: name.clone(), key: [1; 32] }).unwrap();
+    m.run(Command::UseToken {
+        id,
+        name: name.clone(),
+        key: [1; 32],
+    })
+    .unwrap();
     m.register_as(asking(5, "z1", &[("d", 1)]), &[]).unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
-    m.operate(Operate::StageWaiting { node: name.clone() }).unwrap();
+    m.operate(Operate::StageWaiting { node: name.clone() })
+        .unwrap();
     let version = m.state.draft().version;
     m.operate(Operate::ApplyLayout { version }).unwrap();
     assert_eq!(m.weights("data-5"), [(1, None)]);
-    assert_eq!(m.operate(Operate::StageWaiting { node: name }), Err(ErrorCode::PreconditionFailed));
+    assert_eq!(
+        m.operate(Operate::StageWaiting { node: name }),
+        Err(ErrorCode::PreconditionFailed)
+    );
     m.assert_same_after_reload();
 }
 
@@ -262,8 +408,11 @@ fn disks_are_bounded_before_anything_is_registered() {
     use wmall_proto::topology::{MAX_DISKS, MAX_DISKS_PER_NODE};
     let mut m = Machine::new();
     let version = |m: &Machine| m.state.topology().version;
-    let names =
-        |first: usize, count: usize| (first..first + count).map(|i| format!("d{i}")).collect::<Vec<String>>();
+    let names = |first: usize, count: usize| {
+        (first..first + count)
+            .map(|i| format!("d{i}"))
+            .collect::<Vec<String>>()
+    };
     let come = |m: &mut Machine, i: u8, names: &[String]| {
         let disks: Vec<(&str, u32)> = names.iter().map(|name| (name.as_str(), 1)).collect();
         code(m.register_as(asking(i, "z1", &disks), &[]))
@@ -273,7 +422,10 @@ fn disks_are_bounded_before_anything_is_registered() {
     // New disk names count toward the limit, so a node cannot fill the cluster map by renaming its disks.
     assert_eq!(come(&mut m, 5, &names(100, 5)), Err(ErrorCode::OutOfBounds));
     assert_eq!(come(&mut m, 5, &[]), Err(ErrorCode::OutOfBounds));
-    assert_eq!(come(&mut m, 5, &["a".to_string(), "a".to_string()]), Err(ErrorCode::OutOfBounds));
+    assert_eq!(
+        come(&mut m, 5, &["a".to_string(), "a".to_string()]),
+        Err(ErrorCode::OutOfBounds)
+    );
     assert_eq!(version(&m), before, "nothing was registered");
     let mut node = 6;
     loop {
@@ -281,11 +433,21 @@ fn disks_are_bounded_before_anything_is_registered() {
         if room == 0 {
             break;
         }
-        assert_eq!(come(&mut m, node, &names(0, room.min(MAX_DISKS_PER_NODE))), Ok(()));
+        assert_eq!(
+            come(&mut m, node, &names(0, room.min(MAX_DISKS_PER_NODE))),
+            Ok(())
+        );
         node += 1;
     }
-    assert_eq!(come(&mut m, node, &names(0, 1)), Err(ErrorCode::OutOfBounds));
-    assert_eq!(come(&mut m, 5, &names(0, 60)), Ok(()), "who is there comes up again");
+    assert_eq!(
+        come(&mut m, node, &names(0, 1)),
+        Err(ErrorCode::OutOfBounds)
+    );
+    assert_eq!(
+        come(&mut m, 5, &names(0, 60)),
+        Ok(()),
+        "who is there comes up again"
+    );
     assert_eq!(m.state.encoded_map().decode().unwrap(), *m.state.topology());
     let encoded = m.state.encoded_map();
     m.register(1, 99).unwrap();
@@ -296,9 +458,17 @@ fn disks_are_bounded_before_anything_is_registered() {
 fn a_restore_adopts_only_revocations_that_two_data_nodes_report() {
     let mut m = Machine::new();
     m.state.begin_again(Membership::default()).unwrap();
-    let revocation = wmall_proto::identity::Revocation { actor: user(), before: 77, at_ms: u64::MAX };
+    let revocation = wmall_proto::identity::Revocation {
+        actor: user(),
+        before: 77,
+        at_ms: u64::MAX,
+    };
     for (node, adopted) in [("one", 0), ("one", 0), ("two", 1)] {
-        m.run(Command::MergeRevocations(node.parse().unwrap(), vec![revocation.clone()])).unwrap();
+        m.run(Command::MergeRevocations(
+            node.parse().unwrap(),
+            vec![revocation.clone()],
+        ))
+        .unwrap();
         assert_eq!(m.state.topology().revoked.len(), adopted);
     }
     assert_eq!(m.state.missing_revocations(vec![revocation]), []);

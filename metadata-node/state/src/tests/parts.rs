@@ -78,19 +78,37 @@ fn upload(n: u8) -> UploadId {
 }
 
 /// Builds a `CommitPart` command for the chunks in `numbers` and their manifest block.
-pub(crate) fn part(upload: UploadId, part: u32, bucket: Option<BucketName>, numbers: &[u64]) -> Command {
+pub(crate) fn part(
+    upload: UploadId,
+    part: u32,
+    bucket: Option<BucketName>,
+    numbers: &[u64],
+) -> Command {
     let mut chunks: Vec<PromisedChunk> = numbers.iter().map(|&n| chunk(n, &[0, 1, 2])).collect();
     let block = Block::Part(chunks.iter().map(|c| c.id).collect()).encode();
     let length = block.len() as u32;
-    chunks.push(PromisedChunk { id: ChunkId::of(&block), length, ..chunk(0, &[0, 1, 2]) });
-    let part = PartCommit { owner: user(), upload, pool: POOL, part, bucket, ack: Ack::All };
+    chunks.push(PromisedChunk {
+        id: ChunkId::of(&block),
+        length,
+        ..chunk(0, &[0, 1, 2])
+    });
+    let part = PartCommit {
+        owner: user(),
+        upload,
+        pool: POOL,
+        part,
+        bucket,
+        ack: Ack::All,
+    };
     Command::CommitPart { part, chunks }
 }
 
 fn parts(upload: UploadId, bucket: Option<&BucketName>, numbers: &[u64]) -> Vec<Command> {
     let full = numbers.len().saturating_sub(1) / FULL as usize;
     let parts = numbers.chunks(FULL as usize).take(full).enumerate();
-    parts.map(|(n, numbers)| part(upload, n as u32, bucket.cloned(), numbers)).collect()
+    parts
+        .map(|(n, numbers)| part(upload, n as u32, bucket.cloned(), numbers))
+        .collect()
 }
 
 /// Builds the final `CommitFile` command of a multi-part file. Returns it with the file's ID.
@@ -118,7 +136,12 @@ fn last(upload: UploadId, object: Option<&str>, numbers: &[u64]) -> (Command, Fi
 
 fn remove(name: &str) -> Command {
     let (bucket, name, condition, purge) = (b(), name.parse().unwrap(), Condition::None, true);
-    Command::Name(NameCommand::Remove { bucket, name, condition, purge })
+    Command::Name(NameCommand::Remove {
+        bucket,
+        name,
+        condition,
+        purge,
+    })
 }
 
 fn bucket(m: &Machine) -> Bucket {
@@ -129,7 +152,10 @@ fn bucket(m: &Machine) -> Bucket {
 }
 
 fn references(m: &Machine, n: u64) -> u64 {
-    m.state.chunk_record(POOL, &id(n)).unwrap().map_or(0, |record| record.references)
+    m.state
+        .chunk_record(POOL, &id(n))
+        .unwrap()
+        .map_or(0, |record| record.references)
 }
 
 #[test]
@@ -169,9 +195,18 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
         "{committing} operations for the file itself, which has 100 chunks of its own"
     );
     m.recount();
-    for first in [0, 5, FULL - 1, FULL, 2 * FULL, 2 * FULL + 99, 2 * FULL + 100] {
-        let Ok(QueryReply::File(page)) =
-            m.state.query(&Query::File { id: file, first }, &UnavailableDisks::new())
+    for first in [
+        0,
+        5,
+        FULL - 1,
+        FULL,
+        2 * FULL,
+        2 * FULL + 99,
+        2 * FULL + 100,
+    ] {
+        let Ok(QueryReply::File(page)) = m
+            .state
+            .query(&Query::File { id: file, first }, &UnavailableDisks::new())
         else {
             panic!("no page from {first} on")
         };
@@ -181,7 +216,14 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
     }
     let removing = cost(&mut m, &count, remove("x"));
     assert!(removing < 100, "{removing} operations to let it go");
-    assert!(m.state.query(&Query::File { id: file, first: 0 }, &UnavailableDisks::new()).is_err());
+    assert!(
+        m.state
+            .query(
+                &Query::File { id: file, first: 0 },
+                &UnavailableDisks::new()
+            )
+            .is_err()
+    );
     m.recount();
     let mut steps = 0;
     loop {
@@ -201,7 +243,10 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
 fn parts_that_wait_count_for_the_quota() {
     let mut m = Machine::new();
     let max_bytes = Some(Some(2 * PART_BYTES + u64::from(CHUNK)));
-    let change = BucketChange { max_bytes, ..BucketChange::default() };
+    let change = BucketChange {
+        max_bytes,
+        ..BucketChange::default()
+    };
     m.run(Command::ChangeBucket { name: b(), change }).unwrap();
     let numbers: Vec<u64> = (0..2 * FULL + 1).collect();
     let sent = parts(upload(1), Some(&b()), &numbers);
@@ -209,7 +254,10 @@ fn parts_that_wait_count_for_the_quota() {
     m.run(sent[0].clone()).unwrap();
     m.run(sent[1].clone()).unwrap();
     assert_eq!(bucket(&m).staged_bytes, 2 * PART_BYTES);
-    assert_eq!(code(m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))), over);
+    assert_eq!(
+        code(m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))),
+        over
+    );
     // A repeated part counts once.
     m.run(sent[1].clone()).unwrap();
     m.recount();
@@ -221,13 +269,18 @@ fn parts_that_wait_count_for_the_quota() {
     );
     let (commit, _) = last(upload(1), Some("x"), &numbers);
     m.run(commit).unwrap();
-    assert_eq!((bucket(&m).staged_bytes, bucket(&m).bytes), (0, 2 * PART_BYTES + u64::from(CHUNK)));
+    assert_eq!(
+        (bucket(&m).staged_bytes, bucket(&m).bytes),
+        (0, 2 * PART_BYTES + u64::from(CHUNK))
+    );
     m.recount();
     m.run(remove("x")).unwrap();
-    m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize])).unwrap();
+    m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))
+        .unwrap();
     assert_eq!(bucket(&m).staged_bytes, PART_BYTES);
     m.run(Command::FenceUploads { before_ms: 10_001 }).unwrap();
-    m.run(Command::DropParts(vec![(upload(2), POOL, 0)])).unwrap();
+    m.run(Command::DropParts(vec![(upload(2), POOL, 0)]))
+        .unwrap();
     assert_eq!(bucket(&m).staged_bytes, 0);
     m.release_lists();
     m.recount();
@@ -246,22 +299,36 @@ fn staged_parts_are_not_charged_to_a_recreated_bucket() {
     for together in [false, true] {
         let mut m = Machine::new();
         let commands = [
-            Command::RemoveBucket { name: b(), purge: true },
+            Command::RemoveBucket {
+                name: b(),
+                purge: true,
+            },
             create(),
             part(upload(1), 0, Some(b()), &numbers),
-            Command::RemoveBucket { name: b(), purge: true },
+            Command::RemoveBucket {
+                name: b(),
+                purge: true,
+            },
             create(),
             part(upload(2), 0, Some(b()), &numbers),
         ];
-        let items = commands.map(|command| Envelope { request: None, by: None, command });
+        let items = commands.map(|command| Envelope {
+            request: None,
+            by: None,
+            command,
+        });
         let answers = match together {
             true => m.apply(items.to_vec()),
-            false => items.into_iter().map(|item| m.apply(vec![item]).remove(0)).collect(),
+            false => items
+                .into_iter()
+                .map(|item| m.apply(vec![item]).remove(0))
+                .collect(),
         };
         assert!(answers.iter().all(Result::is_ok), "{answers:?}");
         m.recount();
         m.run(Command::FenceUploads { before_ms: 10_001 }).unwrap();
-        m.run(Command::DropParts(vec![(upload(1), POOL, 0)])).unwrap();
+        m.run(Command::DropParts(vec![(upload(1), POOL, 0)]))
+            .unwrap();
         assert_eq!(bucket(&m).staged_bytes, PART_BYTES);
         m.recount();
     }
@@ -274,7 +341,9 @@ fn parts_of_a_file_that_is_there_are_released() {
     let mut m = Machine::new();
     let numbers: Vec<u64> = (0..FULL + 10).collect();
     for (n, name) in [(1, "x"), (2, "y")] {
-        parts(upload(n), Some(&b()), &numbers).into_iter().for_each(|part| drop(m.run(part).unwrap()));
+        parts(upload(n), Some(&b()), &numbers)
+            .into_iter()
+            .for_each(|part| drop(m.run(part).unwrap()));
         m.run(last(upload(n), Some(name), &numbers).0).unwrap();
         m.recount();
     }
@@ -303,11 +372,22 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
     };
     let bad = Err(ErrorCode::BadRequest);
     assert_eq!(code(m.run(sent(&|chunks| chunks[5].length -= 1))), bad);
-    assert_eq!(code(m.run(sent(&|chunks| chunks.swap(0, 1)))), bad, "the block of another order");
+    assert_eq!(
+        code(m.run(sent(&|chunks| chunks.swap(0, 1)))),
+        bad,
+        "the block of another order"
+    );
     assert_eq!(code(m.run(sent(&|chunks| drop(chunks.pop())))), bad);
     let few = Err(ErrorCode::TooFewReceipts);
-    assert_eq!(code(m.run(sent(&|chunks| chunks[5].promises.truncate(1)))), few);
-    assert_eq!(m.state.read().groups.values().sum::<u64>(), 0, "refusals change nothing");
+    assert_eq!(
+        code(m.run(sent(&|chunks| chunks[5].promises.truncate(1)))),
+        few
+    );
+    assert_eq!(
+        m.state.read().groups.values().sum::<u64>(),
+        0,
+        "refusals change nothing"
+    );
     m.run(sent(&|_| ())).unwrap();
     m.recount();
 }
@@ -317,7 +397,10 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
 fn receipts_for_one_occurrence_cover_all_occurrences_of_a_chunk() {
     let mut m = Machine::new();
     let all = |slots: [&[u8]; 3]| file(slots.map(|slots| chunk(1, slots)).to_vec(), Ack::All);
-    assert_eq!(code(m.run(all([&[0], &[0, 1], &[]]))), Err(ErrorCode::TooFewReceipts));
+    assert_eq!(
+        code(m.run(all([&[0], &[0, 1], &[]]))),
+        Err(ErrorCode::TooFewReceipts)
+    );
     m.run(all([&[], &[0, 1, 2], &[0]])).unwrap();
     assert_eq!(references(&m, 1), 3);
     m.recount();
@@ -328,10 +411,17 @@ fn references_go_past_four_billion() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let record = m.state.chunk_record(POOL, &id(1)).unwrap().unwrap();
-    let record = ChunkRecord { references: u64::from(u32::MAX), ..record };
+    let record = ChunkRecord {
+        references: u64::from(u32::MAX),
+        ..record
+    };
     let changes = Changes::from([(keys::chunk(POOL, &id(1)), Some(codec::encode(&record)))]);
     m.state.store.apply(&changes).unwrap();
-    m.commit(vec![chunk(1, &[]), chunk(1, &[]), chunk(2, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(
+        vec![chunk(1, &[]), chunk(1, &[]), chunk(2, &[0, 1, 2])],
+        Ack::All,
+    )
+    .unwrap();
     assert_eq!(references(&m, 1), u64::from(u32::MAX) + 2);
 }
 
@@ -343,19 +433,33 @@ fn part_staged_before_a_restore_must_be_resent() {
     let mut m = Machine::new();
     let numbers: Vec<u64> = (0..FULL + 1).collect();
     let sent = parts(upload(1), None, &numbers);
-    sent.iter().for_each(|part| drop(m.run(part.clone()).unwrap()));
+    sent.iter()
+        .for_each(|part| drop(m.run(part.clone()).unwrap()));
     m.state.begin_again(Membership::default()).unwrap();
-    m.run(Command::BeginEpoch { epoch: 7, rows_from: ROWS_FROM }).unwrap();
+    m.run(Command::BeginEpoch {
+        epoch: 7,
+        rows_from: ROWS_FROM,
+    })
+    .unwrap();
     let anew = |mut command: Command| {
-        if let Command::CommitPart { chunks, .. } | Command::CommitFile { chunks, .. } = &mut command {
-            chunks.iter_mut().for_each(|chunk| chunk.row_version = ROWS_FROM);
+        if let Command::CommitPart { chunks, .. } | Command::CommitFile { chunks, .. } =
+            &mut command
+        {
+            chunks
+                .iter_mut()
+                .for_each(|chunk| chunk.row_version = ROWS_FROM);
         }
         command
     };
     let (commit, _) = last(upload(1), None, &numbers);
-    let Command::CommitPart { chunks, .. } = &sent[0] else { panic!("a part") };
+    let Command::CommitPart { chunks, .. } = &sent[0] else {
+        panic!("a part")
+    };
     let block = chunks.last().unwrap().id;
-    assert_eq!(m.run(anew(commit.clone())), Ok(Response::NeedChunks(vec![block])));
+    assert_eq!(
+        m.run(anew(commit.clone())),
+        Ok(Response::NeedChunks(vec![block]))
+    );
     m.run(anew(sent[0].clone())).unwrap();
     assert!(matches!(m.run(anew(commit)), Ok(Response::Committed(_))));
     m.release_lists();

@@ -37,10 +37,19 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     }
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.adopt_map(&map).unwrap();
-    let found = |manifest: &Manifest| FoundFile { pool: POOL, manifest: manifest.clone() };
-    state.adopt_files(&[found(&many), found(&one)], &map, &holders, &Shards::new()).unwrap();
+    let found = |manifest: &Manifest| FoundFile {
+        pool: POOL,
+        manifest: manifest.clone(),
+    };
+    state
+        .adopt_files(&[found(&many), found(&one)], &map, &holders, &Shards::new())
+        .unwrap();
     state.adopt_derived(&[(POOL, id(1), CHUNK)]).unwrap();
-    let m = Machine { state, index: map.version + 1, ahead_ms: 0 };
+    let m = Machine {
+        state,
+        index: map.version + 1,
+        ahead_ms: 0,
+    };
     let now = m.state.topology();
     assert_eq!(
         (&now.pools[&POOL].rows, &now.disks, &now.nodes),
@@ -54,35 +63,54 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     assert_eq!(m.states(id(3)), [Missing; 3]);
     assert_eq!(m.tickets(), 5);
     let mut auditor = Auditor::default();
-    m.pairs().iter().for_each(|(key, value)| auditor.take(key, value).unwrap());
+    m.pairs()
+        .iter()
+        .for_each(|(key, value)| auditor.take(key, value).unwrap());
     let audit = auditor.finish();
     assert_eq!((audit.files, audit.chunks, audit.troubles), (2, 5, vec![]));
     // Chunk 1 can be read as a single-chunk file while it exists. That file holds no reference.
     let alone = file_of_one_chunk(id(1), CHUNK).unwrap();
     assert_eq!(file(&m.state, alone), Some(vec![id(1)]));
-    assert_eq!(file(&m.state, file_of_one_chunk(id(2), CHUNK).unwrap()), None);
+    assert_eq!(
+        file(&m.state, file_of_one_chunk(id(2), CHUNK).unwrap()),
+        None
+    );
     m.assert_same_after_reload();
 }
 
 #[test]
 fn a_commit_must_bring_the_blocks_of_its_manifest() {
     let mut m = Machine::new();
-    let Command::CommitFile { file, chunks } = super::file(vec![chunk(1, &[0, 1, 2])], Ack::All) else {
+    let Command::CommitFile { file, chunks } = super::file(vec![chunk(1, &[0, 1, 2])], Ack::All)
+    else {
         panic!()
     };
-    let without = Command::CommitFile { file: file.clone(), chunks: chunks[..1].to_vec() };
+    let without = Command::CommitFile {
+        file: file.clone(),
+        chunks: chunks[..1].to_vec(),
+    };
     assert_eq!(code(m.run(without)), Err(ErrorCode::BadRequest));
     let other = vec![chunks[0].clone(), chunk(7, &[0, 1, 2])];
     assert_eq!(
-        code(m.run(Command::CommitFile { file: file.clone(), chunks: other })),
+        code(m.run(Command::CommitFile {
+            file: file.clone(),
+            chunks: other
+        })),
         Err(ErrorCode::BadRequest)
     );
     let mut poor = chunks.clone();
     poor[1].promises.truncate(1);
     assert_eq!(
-        code(m.run(Command::CommitFile { file: file.clone(), chunks: poor })),
+        code(m.run(Command::CommitFile {
+            file: file.clone(),
+            chunks: poor
+        })),
         Err(ErrorCode::TooFewReceipts)
     );
-    m.run(Command::CommitFile { file, chunks: chunks.clone() }).unwrap();
+    m.run(Command::CommitFile {
+        file,
+        chunks: chunks.clone(),
+    })
+    .unwrap();
     assert_eq!(m.states(chunks[1].id), [PieceState::Live; 3]);
 }

@@ -19,7 +19,9 @@ mod replays;
 
 use std::collections::BTreeSet;
 
-use wmall_placement::{Budget, Candidate, DiskFact, DiskState, Policy, Reason, Snapshot, plan_repairs};
+use wmall_placement::{
+    Budget, Candidate, DiskFact, DiskState, Policy, Reason, Snapshot, plan_repairs,
+};
 use wmall_proto::feed::{FeedItem, FeedPage};
 use wmall_proto::grade::{Grade, GradeCounts};
 use wmall_proto::job::{JobChange, JobKind};
@@ -36,7 +38,10 @@ struct Rng(u64);
 
 impl Rng {
     fn roll(&mut self, sides: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % sides
     }
 
@@ -91,8 +96,20 @@ impl SimDisk {
         }
         let committed = before.is_some_and(|b| b.committed);
         let held_until_ms = before.map_or(0, |b| b.held_until_ms).max(started_ms);
-        self.pieces.insert(chunk, SimPiece { slot, committed, row_version, held_until_ms });
-        Some(Promise { slot, disk, incarnation: Incarnation([self.life; 16]) })
+        self.pieces.insert(
+            chunk,
+            SimPiece {
+                slot,
+                committed,
+                row_version,
+                held_until_ms,
+            },
+        );
+        Some(Promise {
+            slot,
+            disk,
+            incarnation: Incarnation([self.life; 16]),
+        })
     }
 }
 
@@ -136,22 +153,49 @@ impl Sim {
         let mut m = Machine::new();
         let mut rng = Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         let strict = rng.one_in(2);
-        let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.roll(4) as usize].parse().unwrap();
+        let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.roll(4) as usize]
+            .parse()
+            .unwrap();
         let nodes = scheme.width() as u64 + 1 + rng.roll(3);
         for i in 5..=nodes {
             m.register(i as u8, i as u8).unwrap();
         }
         let topology = m.state.topology();
-        let candidates: Vec<Candidate> =
-            topology.disks.values().map(|d| candidate(&topology, d.id)).collect();
+        let candidates: Vec<Candidate> = topology
+            .disks
+            .values()
+            .map(|d| candidate(&topology, d.id))
+            .collect();
         let pg_bits = rng.roll(3) as u8;
-        let rows = wmall_placement::propose_rows(&candidates, scheme.width(), pg_bits, seed).unwrap();
+        let rows =
+            wmall_placement::propose_rows(&candidates, scheme.width(), pg_bits, seed).unwrap();
         let (name, based_on) = ("sim".parse().unwrap(), topology.version);
-        m.run(Command::CreatePool { name, scheme, pg_bits, rows, based_on }).unwrap();
+        m.run(Command::CreatePool {
+            name,
+            scheme,
+            pg_bits,
+            rows,
+            based_on,
+        })
+        .unwrap();
         let (name, pool) = ("s".parse().unwrap(), "sim".parse().unwrap());
-        m.run(Command::CreateBucket { name, pool, rules: BucketRules::default() }).unwrap();
-        let disk =
-            |i: u32| (DiskId(i), SimDisk { life: i as u8, alive: true, feed: m.index, ..SimDisk::default() });
+        m.run(Command::CreateBucket {
+            name,
+            pool,
+            rules: BucketRules::default(),
+        })
+        .unwrap();
+        let disk = |i: u32| {
+            (
+                DiskId(i),
+                SimDisk {
+                    life: i as u8,
+                    alive: true,
+                    feed: m.index,
+                    ..SimDisk::default()
+                },
+            )
+        };
         let disks = (1..=topology.disks.len() as u32).map(disk).collect();
         Self {
             seed,
@@ -183,8 +227,13 @@ impl Sim {
 
     fn silent(&self) -> UnavailableDisks {
         let topology = self.m.state.topology();
-        let counts = |id: &DiskId, d: &SimDisk| d.alive && topology.disks[id].quarantined_ms.is_none();
-        self.disks.iter().filter(|(id, d)| !counts(id, d)).map(|(id, _)| *id).collect()
+        let counts =
+            |id: &DiskId, d: &SimDisk| d.alive && topology.disks[id].quarantined_ms.is_none();
+        self.disks
+            .iter()
+            .filter(|(id, d)| !counts(id, d))
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     fn any_disk(&mut self) -> DiskId {
@@ -194,7 +243,11 @@ impl Sim {
 
     /// Uploads and commits a chunk, using the current or an earlier cluster map. Some disks miss the write.
     fn put(&mut self) {
-        let n = if self.next > 0 && self.rng.one_in(5) { self.rng.roll(self.next) } else { self.next };
+        let n = if self.next > 0 && self.rng.one_in(5) {
+            self.rng.roll(self.next)
+        } else {
+            self.next
+        };
         self.next = self.next.max(n + 1);
         let chunk = id(n);
         let topology = match &self.old {
@@ -211,14 +264,26 @@ impl Sim {
             }
         }
         let digests = if self.scheme.is_striped() {
-            (0..row.slots.len()).map(|slot| [slot as u8 + 1; 32]).collect()
+            (0..row.slots.len())
+                .map(|slot| [slot as u8 + 1; 32])
+                .collect()
         } else {
             vec![]
         };
-        let Command::CommitFile { mut file, mut chunks } = file(
-            vec![PromisedChunk { id: chunk, length: CHUNK, row_version, digests: digests.clone(), promises }],
+        let Command::CommitFile {
+            mut file,
+            mut chunks,
+        } = file(
+            vec![PromisedChunk {
+                id: chunk,
+                length: CHUNK,
+                row_version,
+                digests: digests.clone(),
+                promises,
+            }],
             Ack::Quorum,
-        ) else {
+        )
+        else {
             panic!()
         };
         (file.pool, file.upload) = (SIM, upload);
@@ -232,7 +297,13 @@ impl Sim {
             promises.extend(there.take((block, upload), slot as u8, disk, row.version));
         }
         let (length, row_version) = (chunks[1].length, row.version);
-        chunks[1] = PromisedChunk { id: block, length, row_version, digests, promises };
+        chunks[1] = PromisedChunk {
+            id: block,
+            length,
+            row_version,
+            digests,
+            promises,
+        };
         let commit = Command::CommitFile { file, chunks };
         self.send(commit.clone());
         self.replays.seen.push((n, commit));
@@ -242,7 +313,10 @@ impl Sim {
     fn follow(&mut self, disk: DiskId) {
         let there = self.disks.get_mut(&disk).unwrap();
         let (epoch, page) = self.m.state.feed((there.feed_epoch, there.feed), &[disk]);
-        let FeedPage::Items { position, items, .. } = page else {
+        let FeedPage::Items {
+            position, items, ..
+        } = page
+        else {
             self.walk(disk, epoch);
             return;
         };
@@ -258,11 +332,24 @@ impl Sim {
                     }
                 }
                 FeedItem::Deleted(chunk) if chunk.pool == SIM => there.release(&chunk.chunk),
-                FeedItem::Released { pool: SIM, pg, pg_bits, disk: released } if released == disk => {
+                FeedItem::Released {
+                    pool: SIM,
+                    pg,
+                    pg_bits,
+                    disk: released,
+                } if released == disk => {
                     let (low, high) = pg.range(pg_bits);
-                    let of_group = there.pieces.range(low..=high).map(|(c, _)| *c).collect::<Vec<_>>();
+                    let of_group = there
+                        .pieces
+                        .range(low..=high)
+                        .map(|(c, _)| *c)
+                        .collect::<Vec<_>>();
                     of_group.iter().for_each(|chunk| there.release(chunk));
-                    removed.extend(of_group.into_iter().filter(|c| !there.pieces.contains_key(c)));
+                    removed.extend(
+                        of_group
+                            .into_iter()
+                            .filter(|c| !there.pieces.contains_key(c)),
+                    );
                 }
                 FeedItem::Fenced { before_ms } => {
                     (there.fenced_before_ms, fenced) = (before_ms, true);
@@ -271,7 +358,12 @@ impl Sim {
             }
         }
         if !absent.is_empty() {
-            self.m.run(Command::ReportBad { disk, chunks: absent }).unwrap();
+            self.m
+                .run(Command::ReportBad {
+                    disk,
+                    chunks: absent,
+                })
+                .unwrap();
         }
         if fenced {
             self.sweep(disk, |piece| !piece.committed);
@@ -302,7 +394,8 @@ impl Sim {
     fn reachable(&self, chunk: &ChunkId) -> usize {
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
-        let is_there = |(slot, disk): &(u8, DiskId)| !self.disks[disk].dead && self.has(*disk, chunk, *slot);
+        let is_there =
+            |(slot, disk): &(u8, DiskId)| !self.disks[disk].dead && self.has(*disk, chunk, *slot);
         let there = row.holders().filter(is_there);
         if self.scheme.is_striped() {
             there.map(|(slot, _)| slot).collect::<BTreeSet<_>>().len()
@@ -328,8 +421,12 @@ impl Sim {
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
         let there = |(s, d): &(u8, DiskId)| self.disks[d].alive && self.has(*d, chunk, *s);
-        let slots: BTreeSet<u8> =
-            row.holders().filter(|(_, d)| *d != disk).filter(there).map(|h| h.0).collect();
+        let slots: BTreeSet<u8> = row
+            .holders()
+            .filter(|(_, d)| *d != disk)
+            .filter(there)
+            .map(|h| h.0)
+            .collect();
         slots.contains(&slot) || slots.len() >= self.scheme.needed()
     }
 
@@ -355,15 +452,36 @@ impl Sim {
 
     /// Backfills the most urgent placement groups. Returns the groups listed and those that failed, or `None`
     /// if interrupted.
-    fn backfill_batch(&mut self, disk: DiskId, exclude: &[PgKey]) -> Option<(Vec<PgKey>, BTreeSet<PgKey>)> {
+    fn backfill_batch(
+        &mut self,
+        disk: DiskId,
+        exclude: &[PgKey],
+    ) -> Option<(Vec<PgKey>, BTreeSet<PgKey>)> {
         let (mut after, mut begun, mut failed) = (None, None, BTreeSet::new());
         loop {
-            let known: Vec<(PoolId, PgId)> =
-                begun.as_ref().map_or_else(Vec::new, |(_, groups, _): &(u64, Vec<_>, Vec<_>)| groups.clone());
-            let listing = Listing { groups: &known, exclude, after: after.as_ref() };
+            let known: Vec<(PoolId, PgId)> = begun
+                .as_ref()
+                .map_or_else(Vec::new, |(_, groups, _): &(u64, Vec<_>, Vec<_>)| {
+                    groups.clone()
+                });
+            let listing = Listing {
+                groups: &known,
+                exclude,
+                after: after.as_ref(),
+            };
             let silent = self.silent();
             let listed = self.m.state.list_missing(disk, listing, &silent).unwrap();
-            let Response::Missing { pieces, next, groups, dirty, as_of, .. } = listed else { panic!() };
+            let Response::Missing {
+                pieces,
+                next,
+                groups,
+                dirty,
+                as_of,
+                ..
+            } = listed
+            else {
+                panic!()
+            };
             let (first, _, _) = begun.get_or_insert((as_of, groups, dirty));
             let (first, mut got) = (*first, Vec::new());
             for piece in pieces {
@@ -377,13 +495,31 @@ impl Sim {
                     continue;
                 }
                 let there = self.disks.get_mut(&disk).unwrap();
-                let held_until_ms = there.pieces.get(&piece.chunk).map_or(0, |p| p.held_until_ms);
-                let (slot, row_version) = (piece.slot, piece.row_version);
-                there
+                let held_until_ms = there
                     .pieces
-                    .insert(piece.chunk, SimPiece { slot, committed: true, row_version, held_until_ms });
-                let digest = piece.digests.get(usize::from(piece.slot)).copied().unwrap_or(piece.chunk.0);
-                got.push(FetchedPiece { pool: SIM, chunk: piece.chunk, slot: piece.slot, digest });
+                    .get(&piece.chunk)
+                    .map_or(0, |p| p.held_until_ms);
+                let (slot, row_version) = (piece.slot, piece.row_version);
+                there.pieces.insert(
+                    piece.chunk,
+                    SimPiece {
+                        slot,
+                        committed: true,
+                        row_version,
+                        held_until_ms,
+                    },
+                );
+                let digest = piece
+                    .digests
+                    .get(usize::from(piece.slot))
+                    .copied()
+                    .unwrap_or(piece.chunk.0);
+                got.push(FetchedPiece {
+                    pool: SIM,
+                    chunk: piece.chunk,
+                    slot: piece.slot,
+                    digest,
+                });
             }
             if self.rng.one_in(8) {
                 return None;
@@ -392,16 +528,34 @@ impl Sim {
             after = next;
             if after.is_none() {
                 let (_, groups, dirty) = begun.unwrap_or_default();
-                let clean = dirty.iter().filter(|g| !failed.contains(*g)).copied().collect();
+                let clean = dirty
+                    .iter()
+                    .filter(|g| !failed.contains(*g))
+                    .copied()
+                    .collect();
                 self.close(disk, vec![], clean, first);
                 return Some((groups, failed));
             }
         }
     }
 
-    fn close(&mut self, disk: DiskId, pieces: Vec<FetchedPiece>, clean: Vec<(PoolId, PgId)>, as_of: u64) {
+    fn close(
+        &mut self,
+        disk: DiskId,
+        pieces: Vec<FetchedPiece>,
+        clean: Vec<(PoolId, PgId)>,
+        as_of: u64,
+    ) {
         let incarnation = Incarnation([self.disks[&disk].life; 16]);
-        self.m.run(Command::CloseTickets { disk, incarnation, pieces, clean, as_of }).unwrap();
+        self.m
+            .run(Command::CloseTickets {
+                disk,
+                incarnation,
+                pieces,
+                clean,
+                as_of,
+            })
+            .unwrap();
     }
 
     fn plan(&mut self, may_be_late: bool) -> bool {
@@ -415,8 +569,17 @@ impl Sim {
                 _ => DiskState::Down,
             };
             let since = quarantined_ms.or(d.since_ms);
-            let down_since_ms = if state == DiskState::Down { since } else { None };
-            let &DiskInfo { draining, drain_paused, successor, .. } = &topology.disks[id];
+            let down_since_ms = if state == DiskState::Down {
+                since
+            } else {
+                None
+            };
+            let &DiskInfo {
+                draining,
+                drain_paused,
+                successor,
+                ..
+            } = &topology.disks[id];
             let room = if d.full { 0 } else { 1 << 40 };
             (
                 *id,
@@ -442,12 +605,29 @@ impl Sim {
         };
         // Repair halts take effect only some of the time. During the final healing, an operator always
         // overrides them.
-        let policy =
-            Policy { together_ms: 3, override_halt: !may_be_late || !self.m.index.is_multiple_of(3) };
-        let plan = plan_repairs(&snapshot, &policy, &Budget { to_disk: 2, from_disk: 2, ..Budget::ALL });
+        let policy = Policy {
+            together_ms: 3,
+            override_halt: !may_be_late || !self.m.index.is_multiple_of(3),
+        };
+        let plan = plan_repairs(
+            &snapshot,
+            &policy,
+            &Budget {
+                to_disk: 2,
+                from_disk: 2,
+                ..Budget::ALL
+            },
+        );
         self.halts += u64::from(plan.halted.is_some());
-        assert!(plan.halted.is_none() || plan.moves.is_empty(), "a halt that moves slots");
-        let lost = plan.moves.iter().filter(|m| m.reason == Reason::Lost).count();
+        assert!(
+            plan.halted.is_none() || plan.moves.is_empty(),
+            "a halt that moves slots"
+        );
+        let lost = plan
+            .moves
+            .iter()
+            .filter(|m| m.reason == Reason::Lost)
+            .count();
         let moves: Vec<SlotMove> = plan.moves.iter().map(SlotMove::from).collect();
         self.moves += moves.len() as u64;
         if !moves.is_empty() && may_be_late && self.rng.one_in(4) {
@@ -492,13 +672,19 @@ impl Sim {
 fn candidate(topology: &Topology, disk: DiskId) -> Candidate {
     let info = &topology.disks[&disk];
     let zone = topology.nodes[&info.node].zone.clone();
-    Candidate { disk, node: info.node.clone(), zone, weight: info.weight }
+    Candidate {
+        disk,
+        node: info.node.clone(),
+        zone,
+        weight: info.weight,
+    }
 }
 
 #[test]
 #[allow(clippy::disallowed_methods)] // The environment is not an input of the state machine.
 fn histories_of_moves_never_count_what_is_not_there_and_heal() {
-    let number = |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
+    let number =
+        |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let (count, from) = (number("WMALL_HISTORIES", 3_000), number("WMALL_FROM", 0));
     let one = |seed: u64| {
         let mut sim = Sim::new(seed);
@@ -525,10 +711,18 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
         ]
     };
     let add = |a: [u64; 14], b: [u64; 14]| std::array::from_fn(|i| a[i] + b[i]);
-    let half = |half: u64| (from..from + count).filter(|s| s % 2 == half).map(one).fold([0; 14], add);
+    let half = |half: u64| {
+        (from..from + count)
+            .filter(|s| s % 2 == half)
+            .map(one)
+            .fold([0; 14], add)
+    };
     let sums = std::thread::scope(|scope| {
         let halves = [0, 1].map(|n| scope.spawn(move || half(n)));
-        halves.map(|h| h.join().unwrap()).into_iter().fold([0; 14], add)
+        halves
+            .map(|h| h.join().unwrap())
+            .into_iter()
+            .fold([0; 14], add)
     });
     let words = [
         "moves",

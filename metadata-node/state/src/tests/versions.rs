@@ -11,8 +11,14 @@ use wmall_proto::versions::*;
 use super::garbage::{file_of, named, remove, restore};
 use super::*;
 
-const DELETE: VersionChange = VersionChange::Delete { condition: Condition::None, bypass: false };
-const BYPASS: VersionChange = VersionChange::Delete { condition: Condition::None, bypass: true };
+const DELETE: VersionChange = VersionChange::Delete {
+    condition: Condition::None,
+    bypass: false,
+};
+const BYPASS: VersionChange = VersionChange::Delete {
+    condition: Condition::None,
+    bypass: true,
+};
 
 fn versioning(wanted: Versioning) -> Command {
     Command::Configure(b(), Setting::Versioning(wanted))
@@ -20,7 +26,11 @@ fn versioning(wanted: Versioning) -> Command {
 
 fn change(name: &str, version: Option<VersionId>, change: VersionChange) -> Command {
     Command::Name(NameCommand::Version(
-        VersionRef { bucket: b(), name: name.parse().unwrap(), version },
+        VersionRef {
+            bucket: b(),
+            name: name.parse().unwrap(),
+            version,
+        },
         change,
     ))
 }
@@ -28,7 +38,10 @@ fn change(name: &str, version: Option<VersionId>, change: VersionChange) -> Comm
 fn rule(action: Action, older_than_ms: u64, filter: RuleFilter) -> LifecycleRule {
     LifecycleRule {
         id: "rule".into(),
-        objects: Selection { prefix: String::new(), older_than_ms },
+        objects: Selection {
+            prefix: String::new(),
+            older_than_ms,
+        },
         action,
         filter,
     }
@@ -38,18 +51,25 @@ fn expire_noncurrent(keep: u32) -> LifecycleRule {
     rule(
         Action::Expire,
         100,
-        RuleFilter { versions: RuleVersions::Noncurrent { keep }, ..Default::default() },
+        RuleFilter {
+            versions: RuleVersions::Noncurrent { keep },
+            ..Default::default()
+        },
     )
 }
 
 impl Machine {
     fn id_from(&mut self, command: Command) -> VersionId {
-        let Response::Version(_, outcome) = self.run(command).unwrap() else { panic!() };
+        let Response::Version(_, outcome) = self.run(command).unwrap() else {
+            panic!()
+        };
         outcome.id.unwrap_or_default()
     }
 
     fn put_version(&mut self, name: &str, content: u64) -> VersionId {
-        let Command::CommitFile { file, chunks } = named(&[content], name, Condition::None) else { panic!() };
+        let Command::CommitFile { file, chunks } = named(&[content], name, Condition::None) else {
+            panic!()
+        };
         self.id_from(Command::StoreVersion(
             file,
             chunks,
@@ -76,8 +96,9 @@ impl Machine {
                 with_history: true,
                 limit,
             };
-            let Ok(QueryReply::Versions(page, more)) =
-                self.state.query(&Query::Versions(listing), &UnavailableDisks::new())
+            let Ok(QueryReply::Versions(page, more)) = self
+                .state
+                .query(&Query::Versions(listing), &UnavailableDisks::new())
             else {
                 panic!()
             };
@@ -93,7 +114,10 @@ impl Machine {
     fn ids_after_rules(&mut self, wait_ms: u64) -> Vec<VersionId> {
         self.wait(wait_ms);
         self.apply_rules();
-        self.walk("", 10, |_, _| {}).iter().map(|entry| entry.version).collect()
+        self.walk("", 10, |_, _| {})
+            .iter()
+            .map(|entry| entry.version)
+            .collect()
     }
 }
 
@@ -109,7 +133,17 @@ proptest! {
 
 #[test]
 fn a_new_null_version_is_listed_once_while_older_versions_are_deleted() {
-    run_history(&[(7, 0, 1), (0, 0, 0), (0, 0, 0), (0, 0, 0), (7, 0, 0), (0, 0, 0)], 1);
+    run_history(
+        &[
+            (7, 0, 1),
+            (0, 0, 0),
+            (0, 0, 0),
+            (0, 0, 0),
+            (7, 0, 0),
+            (0, 0, 0),
+        ],
+        1,
+    );
 }
 
 fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
@@ -122,12 +156,22 @@ fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
         let mut added = None;
         match step {
             0..=3 => added = Some((m.put_version(name, choice), Some(file_of(&[choice])))),
-            4 if state != Versioning::Off => added = Some((m.id_from(change(name, None, DELETE)), None)),
+            4 if state != Versioning::Off => {
+                added = Some((m.id_from(change(name, None, DELETE)), None))
+            }
             5..=6 if !stack.is_empty() => {
-                _ = m.id_from(change(name, Some(stack.remove(choice as usize % stack.len()).0), DELETE))
+                _ = m.id_from(change(
+                    name,
+                    Some(stack.remove(choice as usize % stack.len()).0),
+                    DELETE,
+                ))
             }
             7..=8 => {
-                state = if choice == 0 { Versioning::Suspended } else { Versioning::Enabled };
+                state = if choice == 0 {
+                    Versioning::Suspended
+                } else {
+                    Versioning::Enabled
+                };
                 m.run(versioning(state)).unwrap();
             }
             _ => {
@@ -141,17 +185,29 @@ fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
             stack.insert(0, version);
         }
         let expected = model.iter().flat_map(|(name, stack)| {
-            stack.iter().enumerate().map(|(at, version)| (name.to_string(), at == 0, *version))
+            stack
+                .iter()
+                .enumerate()
+                .map(|(at, version)| (name.to_string(), at == 0, *version))
         });
         let listed = m.walk("", limit, |_, _| {}).into_iter().map(|entry| {
-            let file =
-                if let VersionKind::Object { record, .. } = entry.kind { Some(record.file) } else { None };
-            (entry.name.to_string(), entry.is_latest, (entry.version, file))
+            let file = if let VersionKind::Object { record, .. } = entry.kind {
+                Some(record.file)
+            } else {
+                None
+            };
+            (
+                entry.name.to_string(),
+                entry.is_latest,
+                (entry.version, file),
+            )
         });
         assert_eq!(Vec::from_iter(listed), Vec::from_iter(expected));
     }
     m.recount();
-    let has_directory = model.iter().any(|(name, stack)| name.contains('/') && !stack.is_empty());
+    let has_directory = model
+        .iter()
+        .any(|(name, stack)| name.contains('/') && !stack.is_empty());
     assert_eq!(
         m.walk("/", limit, |_, _| {}).len(),
         model.get("a").map_or(0, Vec::len) + usize::from(has_directory)
@@ -162,13 +218,26 @@ fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
                 m.id_from(change(entry.name.as_str(), Some(entry.version), DELETE));
             }
         };
-        assert_eq!(m.walk("", limit, prune).len(), model.values().flatten().count());
+        assert_eq!(
+            m.walk("", limit, prune).len(),
+            model.values().flatten().count()
+        );
     }
-    m.walk("", limit, |m, entry| _ = m.id_from(change(entry.name.as_str(), Some(entry.version), DELETE)));
+    m.walk("", limit, |m, entry| {
+        _ = m.id_from(change(entry.name.as_str(), Some(entry.version), DELETE))
+    });
     assert_eq!(m.walk("", limit, |_, _| {}), []);
-    m.run(Command::RemoveBucket { name: b(), purge: true }).unwrap();
+    m.run(Command::RemoveBucket {
+        name: b(),
+        purge: true,
+    })
+    .unwrap();
     m.recount();
-    assert!(!m.pairs().keys().any(|key| b"AVXYZx".contains(&key[0]) || key.starts_with(b"Eb")));
+    assert!(
+        !m.pairs()
+            .keys()
+            .any(|key| b"AVXYZx".contains(&key[0]) || key.starts_with(b"Eb"))
+    );
 }
 
 #[test]
@@ -176,7 +245,10 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
     let mut m = Machine::new();
     m.run(Command::ChangeBucket {
         name: b(),
-        change: BucketChange { undelete_ms: Some(0), ..Default::default() },
+        change: BucketChange {
+            undelete_ms: Some(0),
+            ..Default::default()
+        },
     })
     .unwrap();
     m.run(versioning(Versioning::Enabled)).unwrap();
@@ -185,33 +257,65 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
         period_ms: 10_000,
     }))))
     .unwrap();
-    let id @ VersionId::Number(number) = m.put_version("x", 1) else { panic!() };
+    let id @ VersionId::Number(number) = m.put_version("x", 1) else {
+        panic!()
+    };
     assert_eq!(code(m.run(remove("x", true))), Err(ErrorCode::Locked));
     let marker = m.id_from(change("x", None, DELETE));
     for (command, expected) in [
         (change("x", Some(id), BYPASS), ErrorCode::Locked),
-        (change("x", Some(id), VersionChange::Retain { retention: None, bypass: true }), ErrorCode::Locked),
         (
-            Command::Name(NameCommand::Purge { bucket: b(), versions: vec![("x".parse().unwrap(), number)] }),
+            change(
+                "x",
+                Some(id),
+                VersionChange::Retain {
+                    retention: None,
+                    bypass: true,
+                },
+            ),
             ErrorCode::Locked,
         ),
-        (Command::RemoveBucket { name: b(), purge: true }, ErrorCode::NotEmpty),
-        (versioning(Versioning::Suspended), ErrorCode::PreconditionFailed),
+        (
+            Command::Name(NameCommand::Purge {
+                bucket: b(),
+                versions: vec![("x".parse().unwrap(), number)],
+            }),
+            ErrorCode::Locked,
+        ),
+        (
+            Command::RemoveBucket {
+                name: b(),
+                purge: true,
+            },
+            ErrorCode::NotEmpty,
+        ),
+        (
+            versioning(Versioning::Suspended),
+            ErrorCode::PreconditionFailed,
+        ),
     ] {
         assert_eq!(code(m.run(command)), Err(expected));
     }
     m.run(Command::Configure(
         b(),
-        Setting::Lifecycle(vec![expire_noncurrent(0), rule(Action::PruneMarkers, 0, Default::default())]),
+        Setting::Lifecycle(vec![
+            expire_noncurrent(0),
+            rule(Action::PruneMarkers, 0, Default::default()),
+        ]),
     ))
     .unwrap();
     assert_eq!(m.ids_after_rules(1000), [marker, id]);
-    m.run(Command::ExpireObjects(b(), vec![("x".parse().unwrap(), crate::command::Item::Numbered(number))]))
-        .unwrap();
+    m.run(Command::ExpireObjects(
+        b(),
+        vec![("x".parse().unwrap(), crate::command::Item::Numbered(number))],
+    ))
+    .unwrap();
     m.collect();
-    m.run(change("x", Some(id), VersionChange::Hold(true))).unwrap();
+    m.run(change("x", Some(id), VersionChange::Hold(true)))
+        .unwrap();
     assert_eq!(m.ids_after_rules(10_000), [marker, id]);
-    m.run(change("x", Some(id), VersionChange::Hold(false))).unwrap();
+    m.run(change("x", Some(id), VersionChange::Hold(false)))
+        .unwrap();
     assert_eq!(m.ids_after_rules(0), [marker]);
     assert_eq!(m.ids_after_rules(0), []);
     m.recount();
@@ -221,7 +325,11 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
 fn a_noncurrent_version_ages_from_its_replacement() {
     let mut m = Machine::new();
     m.run(versioning(Versioning::Enabled)).unwrap();
-    m.run(Command::Configure(b(), Setting::Lifecycle(vec![expire_noncurrent(1)]))).unwrap();
+    m.run(Command::Configure(
+        b(),
+        Setting::Lifecycle(vec![expire_noncurrent(1)]),
+    ))
+    .unwrap();
     let first = m.put_version("x", 1);
     m.wait(1000);
     let [second, third] = [2, 3].map(|content| m.put_version("x", content));
@@ -234,7 +342,11 @@ fn a_noncurrent_version_ages_from_its_replacement() {
     assert!(
         matches!(&m.walk("", 9, |_, _| {})[0].kind, VersionKind::Object { record, .. } if record.file == file_of(&[3]))
     );
-    assert_eq!(m.ids_after_rules(0)[2], third, "a restore keeps the version that it copies");
+    assert_eq!(
+        m.ids_after_rules(0)[2],
+        third,
+        "a restore keeps the version that it copies"
+    );
     m.recount();
 }
 
@@ -250,17 +362,51 @@ fn each_condition_of_a_rule_spares_an_object() {
     };
     for (filter, left) in [
         (all.clone(), 0),
-        (RuleFilter { tags: tags("b"), ..all.clone() }, 1),
-        (RuleFilter { larger_than: Some(1 << 30), ..all.clone() }, 1),
-        (RuleFilter { smaller_than: Some(1), ..all.clone() }, 1),
-        (RuleFilter { from_ms: Some(1 << 30), ..all.clone() }, 1),
-        (RuleFilter { is_disabled: true, ..all.clone() }, 1),
+        (
+            RuleFilter {
+                tags: tags("b"),
+                ..all.clone()
+            },
+            1,
+        ),
+        (
+            RuleFilter {
+                larger_than: Some(1 << 30),
+                ..all.clone()
+            },
+            1,
+        ),
+        (
+            RuleFilter {
+                smaller_than: Some(1),
+                ..all.clone()
+            },
+            1,
+        ),
+        (
+            RuleFilter {
+                from_ms: Some(1 << 30),
+                ..all.clone()
+            },
+            1,
+        ),
+        (
+            RuleFilter {
+                is_disabled: true,
+                ..all.clone()
+            },
+            1,
+        ),
     ] {
         let mut m = Machine::new();
         m.put_version("x", 1);
-        m.run(change("x", None, VersionChange::Tags(tags("a")))).unwrap();
-        m.run(Command::Configure(b(), Setting::Lifecycle(vec![rule(Action::Expire, 1, filter.clone())])))
+        m.run(change("x", None, VersionChange::Tags(tags("a"))))
             .unwrap();
+        m.run(Command::Configure(
+            b(),
+            Setting::Lifecycle(vec![rule(Action::Expire, 1, filter.clone())]),
+        ))
+        .unwrap();
         assert_eq!(m.ids_after_rules(10).len(), left, "{filter:?}");
     }
 }

@@ -22,7 +22,10 @@ const RENAMED: &[(&str, &str, u64)] = &[
 
 /// Returns the current name of a dotted key.
 pub(super) fn current_key(key: &str) -> &str {
-    RENAMED.iter().find(|(old, ..)| *old == key).map_or(key, |(_, new, _)| new)
+    RENAMED
+        .iter()
+        .find(|(old, ..)| *old == key)
+        .map_or(key, |(_, new, _)| new)
 }
 
 /// Converts a dotted key and its value. A current key is returned unchanged.
@@ -30,11 +33,16 @@ pub(super) fn convert(key: &str, value: Value) -> Result<(&str, Value), String> 
     let Some((old, new, unit)) = RENAMED.iter().find(|(old, ..)| *old == key) else {
         return Ok((key, value));
     };
-    let number = value.as_integer().and_then(|number| u64::try_from(number).ok());
-    let number = number
-        .ok_or_else(|| format!("`{old}` must be a whole number, not {value}; to give a unit, use `{new}`"))?;
+    let number = value
+        .as_integer()
+        .and_then(|number| u64::try_from(number).ok());
+    let number = number.ok_or_else(|| {
+        format!("`{old}` must be a whole number, not {value}; to give a unit, use `{new}`")
+    })?;
     let duration = show_ms(number.saturating_mul(*unit));
-    warn(format!("`{old}` is deprecated; write `{new} = \"{duration}\"`"));
+    warn(format!(
+        "`{old}` is deprecated; write `{new} = \"{duration}\"`"
+    ));
     Ok((new, duration.into()))
 }
 
@@ -43,15 +51,24 @@ pub(super) fn update(file: &mut Table) -> Result<bool, String> {
     let mut is_changed = false;
     for (old, new, _) in RENAMED {
         let (table, old_name, new_name) = match (old.split_once('.'), new.split_once('.')) {
-            (Some((section, old)), Some((_, new))) => {
-                (file.get_mut(section).and_then(Value::as_table_mut), old, new)
-            }
+            (Some((section, old)), Some((_, new))) => (
+                file.get_mut(section).and_then(Value::as_table_mut),
+                old,
+                new,
+            ),
             _ => (Some(&mut *file), *old, *new),
         };
         let Some(table) = table else { continue };
-        let Some(value) = table.remove(old_name) else { continue };
-        if table.insert(new_name.into(), convert(old, value)?.1).is_some() {
-            return Err(format!("`{old}` and `{new}` are the same setting; remove `{old}`"));
+        let Some(value) = table.remove(old_name) else {
+            continue;
+        };
+        if table
+            .insert(new_name.into(), convert(old, value)?.1)
+            .is_some()
+        {
+            return Err(format!(
+                "`{old}` and `{new}` are the same setting; remove `{old}`"
+            ));
         }
         is_changed = true;
     }

@@ -28,7 +28,10 @@ fn options() -> Options {
 }
 
 fn record(n: u32, length: usize) -> Record {
-    let payload = vec![Bytes::from(vec![n as u8; length / 2]), vec![!n as u8; length - length / 2].into()];
+    let payload = vec![
+        Bytes::from(vec![n as u8; length / 2]),
+        vec![!n as u8; length - length / 2].into(),
+    ];
     Record {
         kind: 1,
         meta: n.to_le_bytes().to_vec(),
@@ -56,9 +59,14 @@ fn reopen(disk: Arc<dyn Disk>) -> Result<(Journal, Vec<u32>), OpenError> {
 /// acknowledged records.
 fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
     let acknowledged = Arc::new(Mutex::new(Vec::new()));
-    let Ok((journal, _)) = reopen(disk) else { return Vec::new() };
+    let Ok((journal, _)) = reopen(disk) else {
+        return Vec::new();
+    };
     for n in 0..24u32 {
-        let records = vec![record(2 * n, (n as usize * 97) % 900), record(2 * n + 1, 40)];
+        let records = vec![
+            record(2 * n, (n as usize * 97) % 900),
+            record(2 * n + 1, 40),
+        ];
         let sink = acknowledged.clone();
         if n % 3 == 0 {
             if journal.append_and_wait(records).is_ok() {
@@ -88,7 +96,10 @@ fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
         Ok(())
     })
     .unwrap();
-    assert_eq!(payloads.iter().map(|p| p.0).collect::<Vec<_>>(), acknowledged);
+    assert_eq!(
+        payloads.iter().map(|p| p.0).collect::<Vec<_>>(),
+        acknowledged
+    );
     assert!(journal.segments().len() > 2, "the history spans segments");
     for ((n, length), (position, offset)) in payloads.into_iter().zip(places) {
         let mut bytes = vec![0; length as usize];
@@ -125,9 +136,14 @@ fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
             });
             let expected: Vec<u32> = (0..seen.len() as u32).collect();
             assert_eq!(seen, expected, "a prefix, in order: cut at {at}, {how:?}");
-            assert!(seen.len() >= acknowledged.len(), "cut at {at}, {how:?}: {acknowledged:?}");
+            assert!(
+                seen.len() >= acknowledged.len(),
+                "cut at {at}, {how:?}: {acknowledged:?}"
+            );
             // Recovery is idempotent, and the journal accepts appends afterwards.
-            journal.append_and_wait(vec![record(seen.len() as u32, 8)]).unwrap();
+            journal
+                .append_and_wait(vec![record(seen.len() as u32, 8)])
+                .unwrap();
             drop(journal);
             let (_, again) = reopen(Arc::new(after)).unwrap();
             assert_eq!(again.len(), seen.len() + 1, "cut at {at}, {how:?}");
@@ -141,10 +157,20 @@ fn an_io_error_fences_and_is_never_retried() {
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 8)]).unwrap();
     disk.fail_at(disk.operations() + 2, Fault::IoError); // the sync of the next batch
-    assert!(matches!(journal.append_and_wait(vec![record(1, 8)]), Err(AppendError::Fenced(_))));
+    assert!(matches!(
+        journal.append_and_wait(vec![record(1, 8)]),
+        Err(AppendError::Fenced(_))
+    ));
     let before = disk.operations();
-    assert!(matches!(journal.append_and_wait(vec![record(2, 8)]), Err(AppendError::Fenced(_))));
-    assert_eq!(disk.operations(), before, "a fenced journal does not touch its disk");
+    assert!(matches!(
+        journal.append_and_wait(vec![record(2, 8)]),
+        Err(AppendError::Fenced(_))
+    ));
+    assert_eq!(
+        disk.operations(),
+        before,
+        "a fenced journal does not touch its disk"
+    );
     assert!(journal.fenced().is_some());
 }
 
@@ -154,7 +180,10 @@ fn a_full_disk_refuses_and_recovers() {
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
     disk.fail_at(disk.operations() + 1, Fault::Full); // the creation of the next segment
-    assert_eq!(journal.append_and_wait(vec![record(1, 3000)]), Err(AppendError::Full));
+    assert_eq!(
+        journal.append_and_wait(vec![record(1, 3000)]),
+        Err(AppendError::Full)
+    );
     journal.append_and_wait(vec![record(1, 3000)]).unwrap();
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
@@ -168,11 +197,17 @@ fn fd_exhaustion_returns_busy_without_fencing() {
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
     disk.fail_at(disk.operations() + 1, Fault::NoFiles); // the creation of the next segment
-    assert_eq!(journal.append_and_wait(vec![record(1, 3000)]), Err(AppendError::Busy));
+    assert_eq!(
+        journal.append_and_wait(vec![record(1, 3000)]),
+        Err(AppendError::Busy)
+    );
     assert_eq!(journal.fenced(), None);
     journal.append_and_wait(vec![record(1, 3000)]).unwrap();
     disk.fail_at(disk.operations() + 4, Fault::NoFiles); // the sync of the third segment's headers
-    assert!(matches!(journal.append_and_wait(vec![record(2, 3000)]), Err(AppendError::Fenced(_))));
+    assert!(matches!(
+        journal.append_and_wait(vec![record(2, 3000)]),
+        Err(AppendError::Fenced(_))
+    ));
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
 }
@@ -180,11 +215,19 @@ fn fd_exhaustion_returns_busy_without_fencing() {
 #[test]
 fn segments_stay_within_their_bound() {
     let disk = SimDisk::new();
-    let small = Options { max_bytes: 2 * SEGMENT, ..options() };
+    let small = Options {
+        max_bytes: 2 * SEGMENT,
+        ..options()
+    };
     let journal = Journal::open(Arc::new(disk), small, |_| Ok(())).unwrap();
-    let appended = (0..5).take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok()).count();
+    let appended = (0..5)
+        .take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok())
+        .count();
     assert_eq!((appended, journal.segments().len()), (2, 2));
-    assert_eq!(journal.append_and_wait(vec![record(9, 3000)]), Err(AppendError::Full));
+    assert_eq!(
+        journal.append_and_wait(vec![record(9, 3000)]),
+        Err(AppendError::Full)
+    );
     journal.append_and_wait(vec![record(9, 30)]).unwrap();
 }
 
@@ -192,8 +235,9 @@ fn segments_stay_within_their_bound() {
 fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    let at: Vec<Position> =
-        (0..4).map(|n| journal.append_and_wait(vec![record(n, 100)]).unwrap()[0]).collect();
+    let at: Vec<Position> = (0..4)
+        .map(|n| journal.append_and_wait(vec![record(n, 100)]).unwrap()[0])
+        .collect();
     drop(journal);
     for (victim, &place) in at.iter().enumerate().take(3) {
         for byte in [0, 20, 33, 60] {
@@ -240,7 +284,10 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
         let after = disk.killed();
         let (journal, seen) =
             reopen(Arc::new(after.clone())).unwrap_or_else(|e| panic!("error at {at}: {e}"));
-        assert!(seen.starts_with(&acknowledged), "error at {at}: {acknowledged:?} of {seen:?}");
+        assert!(
+            seen.starts_with(&acknowledged),
+            "error at {at}: {acknowledged:?} of {seen:?}"
+        );
         lost += 48 - seen.len();
         // Append another record, then cut the power.
         let next = seen.len() as u32;
@@ -258,14 +305,18 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
 fn rot_can_be_passed_over_record_by_record() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    let at: Vec<Position> =
-        (0..12).map(|n| journal.append_and_wait(vec![record(n, 900)]).unwrap()[0]).collect();
+    let at: Vec<Position> = (0..12)
+        .map(|n| journal.append_and_wait(vec![record(n, 900)]).unwrap()[0])
+        .collect();
     assert_eq!(journal.segments().len(), 3);
     drop(journal);
     for (victim, place) in at.iter().enumerate().take(11) {
         for byte in [0, 20, 33, 300] {
             let rotten = disk.crash(Crash::Drop, 0);
-            rotten.flip(&format!("{:010}.seg", place.segment), place.offset as usize + byte);
+            rotten.flip(
+                &format!("{:010}.seg", place.segment),
+                place.offset as usize + byte,
+            );
             let (mut seen, mut payloads, mut gaps) = (Vec::new(), Vec::new(), 0);
             let journal = Journal::open_damaged(
                 Arc::new(rotten.clone()),
@@ -277,7 +328,13 @@ fn rot_can_be_passed_over_record_by_record() {
                 |damage| match damage {
                     Damage::Payload(found) => payloads.push(number(found.meta)),
                     Damage::Gap { segment, from, .. } => {
-                        assert_eq!(Position { segment, offset: from }, *place);
+                        assert_eq!(
+                            Position {
+                                segment,
+                                offset: from
+                            },
+                            *place
+                        );
                         gaps += 1;
                     }
                     Damage::Retired(why) => panic!("{why}"),
@@ -290,7 +347,11 @@ fn rot_can_be_passed_over_record_by_record() {
             match byte {
                 // Payloads in sealed segments are verified by the reader, not during replay.
                 300 if !last_segment => assert_eq!(seen.len(), 12, "{context}"),
-                300 => assert_eq!((&seen, &payloads), (&others, &vec![victim as u32]), "{context}"),
+                300 => assert_eq!(
+                    (&seen, &payloads),
+                    (&others, &vec![victim as u32]),
+                    "{context}"
+                ),
                 _ => assert_eq!((&seen, gaps), (&others, 1), "{context}"),
             }
             journal.append_and_wait(vec![record(50, 8)]).unwrap();
@@ -313,7 +374,10 @@ fn sync_marker_exposes_corruption_in_the_last_batch() {
     drop(journal);
     let rotten = disk.killed();
     rotten.flip("0000000000.seg", at.offset as usize + 60);
-    assert!(matches!(reopen(Arc::new(rotten)), Err(OpenError::Corrupt { .. })));
+    assert!(matches!(
+        reopen(Arc::new(rotten)),
+        Err(OpenError::Corrupt { .. })
+    ));
     // The marker is not replayed, and records after it are.
     let (journal, seen) = reopen(Arc::new(disk.clone())).unwrap();
     assert_eq!(seen, [0]);
@@ -352,7 +416,10 @@ fn lost_sync_marker_is_a_torn_tail_not_corruption() {
 fn a_foreign_or_missing_segment_is_refused() {
     let disk = SimDisk::new();
     history(Arc::new(disk.clone()));
-    let foreign = Options { identity: [6; 16], ..options() };
+    let foreign = Options {
+        identity: [6; 16],
+        ..options()
+    };
     assert!(matches!(
         Journal::open(Arc::new(disk.clone()), foreign, |_| Ok(())),
         Err(OpenError::WrongIdentity { segment: 0 })
@@ -360,7 +427,10 @@ fn a_foreign_or_missing_segment_is_refused() {
     disk.remove("0000000001.seg").unwrap();
     assert!(matches!(
         reopen(Arc::new(disk)),
-        Err(OpenError::Corrupt { position: Position { segment: 1, .. }, .. })
+        Err(OpenError::Corrupt {
+            position: Position { segment: 1, .. },
+            ..
+        })
     ));
 }
 
@@ -379,7 +449,10 @@ fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
     assert_eq!(journal.segments()[0], from.segment);
     drop(journal);
     let mut seen = Vec::new();
-    let at = Options { replay_from: Some(from), ..options() };
+    let at = Options {
+        replay_from: Some(from),
+        ..options()
+    };
     Journal::open(Arc::new(disk), at, |found| {
         seen.push(number(found.meta));
         Ok(())
@@ -392,7 +465,9 @@ fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
 /// and the segments that were retired successfully.
 fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
     let (mut acknowledged, mut retired) = (Vec::new(), Vec::new());
-    let Ok((journal, _)) = reopen(disk) else { return (acknowledged, retired) };
+    let Ok((journal, _)) = reopen(disk) else {
+        return (acknowledged, retired);
+    };
     for n in 0..14u32 {
         if journal.append_and_wait(vec![record(n, 1500)]).is_ok() {
             acknowledged.push(n);
@@ -423,13 +498,19 @@ fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
             disk.fail_at(at, Fault::PowerCut);
             let (acknowledged, retired) = history_with_retirement(Arc::new(disk.clone()));
             let after = disk.crash(how, at);
-            let (journal, seen) =
-                reopen(Arc::new(after.clone())).unwrap_or_else(|e| panic!("power cut at {at}, {how:?}: {e}"));
+            let (journal, seen) = reopen(Arc::new(after.clone()))
+                .unwrap_or_else(|e| panic!("power cut at {at}, {how:?}: {e}"));
             for n in &acknowledged {
-                assert!(seen.contains(n) || in_retired(*n), "cut at {at}, {how:?}: {n} is lost");
+                assert!(
+                    seen.contains(n) || in_retired(*n),
+                    "cut at {at}, {how:?}: {n} is lost"
+                );
             }
             for segment in &retired {
-                assert!(!journal.segments().contains(segment), "cut at {at}, {how:?}: {segment} is back");
+                assert!(
+                    !journal.segments().contains(segment),
+                    "cut at {at}, {how:?}: {segment} is back"
+                );
             }
             journal.append_and_wait(vec![record(99, 8)]).unwrap();
             drop(journal);
@@ -445,7 +526,10 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
     history_with_retirement(Arc::new(disk.clone()));
     let rotten = disk.crash(Crash::Drop, 0);
     rotten.flip("retired", 20);
-    assert!(matches!(reopen(Arc::new(rotten)), Err(OpenError::Retired(_))));
+    assert!(matches!(
+        reopen(Arc::new(rotten)),
+        Err(OpenError::Retired(_))
+    ));
     for gone in [2, 4] {
         let holed = disk.crash(Crash::Drop, 0);
         holed.remove(&format!("{gone:010}.seg")).unwrap();
@@ -454,9 +538,15 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
             matches!(opened, Err(OpenError::Corrupt { position: Position { segment, .. }, .. }) if segment == gone)
         );
     }
-    let small = Options { max_bytes: 3 * SEGMENT, reserve_bytes: SEGMENT, ..options() };
+    let small = Options {
+        max_bytes: 3 * SEGMENT,
+        reserve_bytes: SEGMENT,
+        ..options()
+    };
     let journal = Journal::open(Arc::new(SimDisk::new()), small, |_| Ok(())).unwrap();
-    let appended = (0..5).take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok()).count();
+    let appended = (0..5)
+        .take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok())
+        .count();
     assert_eq!(appended, 2);
     let (sender, receiver) = std::sync::mpsc::channel();
     journal.append_maintenance(vec![record(7, 3000)], move |outcome| {
@@ -464,7 +554,10 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
     });
     assert!(receiver.recv().unwrap());
     // The free space left in the reserve segment is also kept for maintenance.
-    assert!(matches!(journal.append_and_wait(vec![record(8, 10)]), Err(AppendError::Full)));
+    assert!(matches!(
+        journal.append_and_wait(vec![record(8, 10)]),
+        Err(AppendError::Full)
+    ));
     let mut seen = Vec::new();
     journal
         .scan(
@@ -484,13 +577,17 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
 fn a_list_of_retired_segments_without_segments_is_damage_and_no_empty_journal() {
     let disk = SimDisk::new();
     history_with_retirement(Arc::new(disk.clone()));
-    for name in disk.list().unwrap().iter().filter(|name| name.ends_with(".seg")) {
+    for name in disk
+        .list()
+        .unwrap()
+        .iter()
+        .filter(|name| name.ends_with(".seg"))
+    {
         disk.remove(name).unwrap();
     }
     assert_eq!(disk.list().unwrap(), ["retired"]);
     for _ in 0..2 {
-        let missing =
-            |e: &OpenError| matches!(e, OpenError::Corrupt { position, .. } if position.segment == 2);
+        let missing = |e: &OpenError| matches!(e, OpenError::Corrupt { position, .. } if position.segment == 2);
         assert!(reopen(Arc::new(disk.clone())).is_err_and(|e| missing(&e)));
         let damaged = Journal::open_damaged(Arc::new(disk.clone()), options(), |_| Ok(()), |_| {});
         assert!(damaged.is_err_and(|e| missing(&e)));
@@ -501,9 +598,18 @@ fn a_list_of_retired_segments_without_segments_is_damage_and_no_empty_journal() 
 fn limits_are_errors() {
     let (journal, _) = reopen(Arc::new(SimDisk::new())).unwrap();
     let large = record(0, SEGMENT as usize);
-    assert!(matches!(journal.append_and_wait(vec![large]), Err(AppendError::TooLarge(_))));
-    let meta = Record { meta: vec![0; MAX_META + 1], ..Record::default() };
-    assert!(matches!(journal.append_and_wait(vec![meta]), Err(AppendError::TooLarge(_))));
+    assert!(matches!(
+        journal.append_and_wait(vec![large]),
+        Err(AppendError::TooLarge(_))
+    ));
+    let meta = Record {
+        meta: vec![0; MAX_META + 1],
+        ..Record::default()
+    };
+    assert!(matches!(
+        journal.append_and_wait(vec![meta]),
+        Err(AppendError::TooLarge(_))
+    ));
 }
 
 proptest! {
@@ -528,7 +634,12 @@ proptest! {
 #[test]
 fn what_is_cold_is_written_like_anything_else() {
     let folder = tempfile::tempdir().unwrap();
-    let long = Options { segment_bytes: 8 << 20, max_bytes: 64 << 20, queue_bytes: 64 << 20, ..options() };
+    let long = Options {
+        segment_bytes: 8 << 20,
+        max_bytes: 64 << 20,
+        queue_bytes: 64 << 20,
+        ..options()
+    };
     let open = |seen: &mut Vec<u32>| {
         let disk = Arc::new(RealDisk::open(folder.path()).unwrap());
         let found = |found: Found<'_>| {
@@ -537,7 +648,12 @@ fn what_is_cold_is_written_like_anything_else() {
         };
         Journal::open(disk, long.clone(), found).unwrap()
     };
-    let records = |n: u32| vec![record(n, 300_000 + 7919 * n as usize), record(n + 1, 5 * n as usize)];
+    let records = |n: u32| {
+        vec![
+            record(n, 300_000 + 7919 * n as usize),
+            record(n + 1, 5 * n as usize),
+        ]
+    };
     let mut seen = Vec::new();
     let journal = open(&mut seen);
     let mut places = Vec::new();

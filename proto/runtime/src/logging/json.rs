@@ -45,8 +45,13 @@ fn code_of(name: &str, text: &str) -> String {
     if !name.contains(' ') {
         return name.into();
     }
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
-    words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("_")
+    let words = text
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty());
+    words
+        .map(str::to_ascii_lowercase)
+        .collect::<Vec<_>>()
+        .join("_")
 }
 
 /// Formats one process's log events as JSON lines.
@@ -67,7 +72,9 @@ impl JsonLines {
         let mut time = String::new();
         // Writing to a `String` cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-        let text = values.remove("message").and_then(|text| text.as_str().map(String::from));
+        let text = values
+            .remove("message")
+            .and_then(|text| text.as_str().map(String::from));
         let text = text.unwrap_or_default();
         let line = LogLine {
             time,
@@ -100,9 +107,20 @@ where
         let request = context.event_scope().and_then(RequestTag::in_scope);
         let task = context.event_scope().and_then(Task::in_scope);
         for (name, value) in task.iter().flat_map(Task::values) {
-            values.0.entry(*name).or_insert_with(|| value.as_str().into());
+            values
+                .0
+                .entry(*name)
+                .or_insert_with(|| value.as_str().into());
         }
-        writeln!(writer, "{}", self.line((event.metadata(), event.metadata().name()), request, values.0))
+        writeln!(
+            writer,
+            "{}",
+            self.line(
+                (event.metadata(), event.metadata().name()),
+                request,
+                values.0
+            )
+        )
     }
 }
 
@@ -147,8 +165,14 @@ mod tests {
 
     #[test]
     fn a_code_is_one_word() {
-        assert_eq!(code_of("event a.rs:1", "a segment was compacted away"), "a_segment_was_compacted_away");
-        assert_eq!(code_of("log event", "`metadata` isn't  known; stopped"), "metadata_isn_t_known_stopped");
+        assert_eq!(
+            code_of("event a.rs:1", "a segment was compacted away"),
+            "a_segment_was_compacted_away"
+        );
+        assert_eq!(
+            code_of("log event", "`metadata` isn't  known; stopped"),
+            "metadata_isn_t_known_stopped"
+        );
         assert_eq!(code_of("an_old_code", "a reworded message"), "an_old_code");
     }
 }

@@ -35,15 +35,26 @@ struct CallSite {
 
 impl CallSite {
     fn new(now: Instant) -> Self {
-        Self { left: BURST, since: now, held_back: 0 }
+        Self {
+            left: BURST,
+            since: now,
+            held_back: 0,
+        }
     }
 
     /// Decides whether a line may be logged at `now`. If so, returns the number of lines suppressed before
     /// it.
     fn admit(&mut self, now: Instant) -> Option<u64> {
         let pauses = now.saturating_duration_since(self.since).as_secs() / PAUSE.as_secs();
-        self.left = self.left.saturating_add(pauses.min(u64::from(BURST)) as u32).min(BURST);
-        self.since = if self.left == BURST { now } else { self.since + PAUSE * pauses as u32 };
+        self.left = self
+            .left
+            .saturating_add(pauses.min(u64::from(BURST)) as u32)
+            .min(BURST);
+        self.since = if self.left == BURST {
+            now
+        } else {
+            self.since + PAUSE * pauses as u32
+        };
         if self.left == 0 {
             self.held_back += 1;
             return None;
@@ -62,7 +73,10 @@ pub(super) struct Repeats {
 
 impl Repeats {
     pub(super) fn new(json: Option<JsonLines>) -> Self {
-        Self { json, places: Mutex::default() }
+        Self {
+            json,
+            places: Mutex::default(),
+        }
     }
 
     /// Reports the number of suppressed lines. Writes directly to stderr, because `tracing` drops an event
@@ -81,7 +95,10 @@ impl Repeats {
                 json.line(
                     (of, code),
                     None,
-                    values.into_iter().map(|(name, value)| (name.into(), value)).collect(),
+                    values
+                        .into_iter()
+                        .map(|(name, value)| (name.into(), value))
+                        .collect(),
                 )
             }
         };
@@ -106,7 +123,10 @@ impl<S> Filter<S> for Repeats {
         }
         let now = Instant::now();
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        let admitted = places.entry(of.callsite()).or_insert_with(|| CallSite::new(now)).admit(now);
+        let admitted = places
+            .entry(of.callsite())
+            .or_insert_with(|| CallSite::new(now))
+            .admit(now);
         drop(places);
         if let Some(held_back) = admitted.filter(|held_back| *held_back > 0) {
             self.say(held_back, of);
@@ -134,6 +154,11 @@ mod tests {
         assert_eq!(written, burst.chain(later).collect::<Vec<_>>());
         // After an idle period the full burst is available again, and the suppressed lines are reported.
         assert_eq!(place.admit(at(60_000)), Some(9));
-        assert_eq!((0..20).filter(|_| place.admit(at(60_001)).is_some()).count(), BURST as usize - 1);
+        assert_eq!(
+            (0..20)
+                .filter(|_| place.admit(at(60_001)).is_some())
+                .count(),
+            BURST as usize - 1
+        );
     }
 }

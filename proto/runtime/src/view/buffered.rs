@@ -29,8 +29,16 @@ struct Bounds {
     round: Duration,
 }
 
-const SHORT: Bounds = Bounds { enough: 1 << 20, most: 6 << 20, round: Duration::from_millis(250) };
-const LONG: Bounds = Bounds { enough: 128 << 20, most: 160 << 20, round: Duration::from_secs(60) };
+const SHORT: Bounds = Bounds {
+    enough: 1 << 20,
+    most: 6 << 20,
+    round: Duration::from_millis(250),
+};
+const LONG: Bounds = Bounds {
+    enough: 128 << 20,
+    most: 160 << 20,
+    round: Duration::from_secs(60),
+};
 
 #[derive(Default)]
 struct Tables {
@@ -47,13 +55,20 @@ impl Tables {
         // `append` is linear in the size of both maps, so use it only for a batch larger than the buffer.
         if changes.len() > self.active.len() {
             self.active.append(&mut changes);
-            self.bytes = self.active.iter().map(|(key, value)| key.len() + bytes(value)).sum();
+            self.bytes = self
+                .active
+                .iter()
+                .map(|(key, value)| key.len() + bytes(value))
+                .sum();
             return;
         }
         for (key, value) in changes {
             let of_key = key.len();
             self.bytes += of_key + bytes(&value);
-            self.bytes -= self.active.insert(key, value).map_or(0, |former| of_key + bytes(&former));
+            self.bytes -= self
+                .active
+                .insert(key, value)
+                .map_or(0, |former| of_key + bytes(&former));
         }
     }
 }
@@ -106,7 +121,11 @@ impl<S: OnDisk> Shared<S> {
             tables.frozen = Arc::new(std::mem::take(&mut tables.active));
             tables.frozen.clone()
         };
-        let outcome = if frozen.is_empty() { Ok(()) } else { self.below.apply(&frozen) };
+        let outcome = if frozen.is_empty() {
+            Ok(())
+        } else {
+            self.below.apply(&frozen)
+        };
         // After a failure the frozen changes stay readable; the owner stops at its next write.
         if outcome.is_ok() {
             let mut tables = self.write();
@@ -123,7 +142,9 @@ impl<S: OnDisk> Shared<S> {
             let closed = {
                 let signal = self.signal();
                 let idle = |s: &mut Signal| !s.closed && self.read().bytes < self.bounds.enough;
-                let waited = self.changed.wait_timeout_while(signal, self.bounds.round, idle);
+                let waited = self
+                    .changed
+                    .wait_timeout_while(signal, self.bounds.round, idle);
                 waited.unwrap_or_else(PoisonError::into_inner).0.closed
             };
             if self.drain().is_err() || closed {
@@ -155,9 +176,14 @@ impl<S: OnDisk> Buffered<S> {
             writing: Mutex::default(),
         });
         let worker = shared.clone();
-        let thread = std::thread::Builder::new().name("view".into()).spawn(move || worker.run());
+        let thread = std::thread::Builder::new()
+            .name("view".into())
+            .spawn(move || worker.run());
         // If the thread cannot be spawned, writers flush a full buffer themselves: slower, but correct.
-        Self { shared, thread: thread.ok() }
+        Self {
+            shared,
+            thread: thread.ok(),
+        }
     }
 
     /// Blocks until the buffer has free space. Returns an error if a flush has failed.
@@ -210,8 +236,14 @@ impl<S: OnDisk> Store for Buffered<S> {
         let (mut out, mut taken) = (Vec::new(), 0);
         while out.len() < limit && taken < bytes {
             let below = stored.peek()?.map(|(key, _)| key.clone());
-            let heads = [active.peek().map(|(k, _)| *k), frozen.peek().map(|(k, _)| *k), below.as_ref()];
-            let Some(key) = heads.into_iter().flatten().min().cloned() else { break };
+            let heads = [
+                active.peek().map(|(k, _)| *k),
+                frozen.peek().map(|(k, _)| *k),
+                below.as_ref(),
+            ];
+            let Some(key) = heads.into_iter().flatten().min().cloned() else {
+                break;
+            };
             if !key.starts_with(prefix) {
                 break;
             }
@@ -252,7 +284,11 @@ impl<S: OnDisk> Store for Buffered<S> {
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self
+            .shared
+            .writing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let mut tables = self.shared.write();
         *tables = Tables::default();
         self.shared.below.clear()
@@ -264,7 +300,11 @@ impl<S: OnDisk> Store for Buffered<S> {
 
     fn swap_in(&self) -> Result<(), StoreError> {
         // Ensure that no batch is being written to the tree that is being replaced.
-        let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self
+            .shared
+            .writing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let mut tables = self.shared.write();
         *tables = Tables::default();
         self.shared.below.swap_in()
@@ -297,7 +337,11 @@ impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
         // Flush most of the buffer first, without blocking readers.
         self.shared.drain()?;
-        let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one = self
+            .shared
+            .writing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if let Some(error) = self.shared.signal().failed.clone() {
             return Err(error);
         }
@@ -311,7 +355,11 @@ impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
 
 impl<S> Drop for Buffered<S> {
     fn drop(&mut self) {
-        self.shared.signal.lock().unwrap_or_else(PoisonError::into_inner).closed = true;
+        self.shared
+            .signal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .closed = true;
         self.shared.changed.notify_all();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -331,17 +379,34 @@ struct Pages<'a, S> {
 }
 
 impl<'a, S: Store> Pages<'a, S> {
-    fn new(below: &'a S, prefix: &'a [u8], after: Option<&[u8]>, (pairs, bytes): (usize, usize)) -> Self {
+    fn new(
+        below: &'a S,
+        prefix: &'a [u8],
+        after: Option<&[u8]>,
+        (pairs, bytes): (usize, usize),
+    ) -> Self {
         let (after, page) = (after.map(<[u8]>::to_vec), std::collections::VecDeque::new());
-        Self { below, prefix, after, page, bounds: (pairs.max(1), bytes), ended: false }
+        Self {
+            below,
+            prefix,
+            after,
+            page,
+            bounds: (pairs.max(1), bytes),
+            ended: false,
+        }
     }
 
     fn peek(&mut self) -> Result<Option<&Pair>, StoreError> {
         if self.page.is_empty() && !self.ended {
-            let page = self.below.scan_within(self.prefix, self.after.as_deref(), self.bounds)?;
+            let page = self
+                .below
+                .scan_within(self.prefix, self.after.as_deref(), self.bounds)?;
             let (pairs, bytes) = self.bounds;
             self.ended = page.len() < pairs && page.iter().map(length).sum::<usize>() < bytes;
-            self.after = page.last().map(|(key, _)| key.clone()).or(self.after.take());
+            self.after = page
+                .last()
+                .map(|(key, _)| key.clone())
+                .or(self.after.take());
             self.page = page.into();
         }
         Ok(self.page.front())
@@ -349,7 +414,11 @@ impl<'a, S: Store> Pages<'a, S> {
 
     fn next_if(&mut self, key: &[u8]) -> Option<Vec<u8>> {
         let same = self.page.front().is_some_and(|(k, _)| k == key);
-        if same { self.page.pop_front().map(|(_, value)| value) } else { None }
+        if same {
+            self.page.pop_front().map(|(_, value)| value)
+        } else {
+            None
+        }
     }
 }
 
@@ -367,9 +436,18 @@ mod tests {
 
     #[test]
     fn a_key_that_is_written_again_counts_once() {
-        let some = |keys: u8, length| (0..keys).map(|key| (vec![key], Some(vec![0; length]))).collect();
+        let some = |keys: u8, length| {
+            (0..keys)
+                .map(|key| (vec![key], Some(vec![0; length])))
+                .collect()
+        };
         let mut tables = Tables::default();
-        let steps = [(some(100, 9), 1000), (some(50, 19), 1500), (some(1, 4), 1485), (some(101, 4), 505)];
+        let steps = [
+            (some(100, 9), 1000),
+            (some(50, 19), 1500),
+            (some(1, 4), 1485),
+            (some(101, 4), 505),
+        ];
         for (changes, bytes) in steps {
             tables.add(changes);
             assert_eq!(tables.bytes, bytes);
@@ -380,9 +458,18 @@ mod tests {
     fn writers_that_outrun_the_engine_stay_within_the_bound() {
         let folder = tempfile::tempdir().unwrap();
         let below = LsmStore::create_anew(&folder.path().join("view")).unwrap();
-        let buffered = Buffered::within(below, Bounds { enough: 800, most: 1000, ..LONG });
+        let buffered = Buffered::within(
+            below,
+            Bounds {
+                enough: 800,
+                most: 1000,
+                ..LONG
+            },
+        );
         for n in 0..2000u32 {
-            buffered.apply_owned([(format!("{n:04}").into(), Some(vec![1; 96]))].into()).unwrap();
+            buffered
+                .apply_owned([(format!("{n:04}").into(), Some(vec![1; 96]))].into())
+                .unwrap();
             let tables = buffered.shared.read();
             assert!(tables.active.len() + tables.frozen.len() <= 10);
         }
@@ -397,7 +484,9 @@ mod tests {
         let memory = MemoryStore::default();
         let mut state = 7u64;
         let mut rng = |sides: u64| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % sides
         };
         let key = |n: u64| format!("{}{:02}", if n < 30 { 'a' } else { 'b' }, n).into_bytes();
@@ -414,7 +503,10 @@ mod tests {
             }
             let at = key(rng(60));
             assert_eq!(buffered.get(&at).unwrap(), memory.get(&at).unwrap());
-            let (prefix, limit) = ([&b"a"[..], b"b", b""][rng(3) as usize], 1 + rng(40) as usize);
+            let (prefix, limit) = (
+                [&b"a"[..], b"b", b""][rng(3) as usize],
+                1 + rng(40) as usize,
+            );
             let after = (rng(2) == 0).then(|| key(rng(60)));
             assert_eq!(
                 buffered.scan(prefix, after.as_deref(), limit).unwrap(),
@@ -423,13 +515,20 @@ mod tests {
             );
             let bounds = (limit, 1 + rng(60) as usize);
             assert_eq!(
-                buffered.scan_within(prefix, after.as_deref(), bounds).unwrap(),
-                memory.scan_within(prefix, after.as_deref(), bounds).unwrap(),
+                buffered
+                    .scan_within(prefix, after.as_deref(), bounds)
+                    .unwrap(),
+                memory
+                    .scan_within(prefix, after.as_deref(), bounds)
+                    .unwrap(),
                 "step {step}"
             );
         }
         drop(buffered);
         let again = S::open_trusted(&folder.path().join("view")).unwrap();
-        assert_eq!(again.scan(b"", None, 100).unwrap(), memory.scan(b"", None, 100).unwrap());
+        assert_eq!(
+            again.scan(b"", None, 100).unwrap(),
+            memory.scan(b"", None, 100).unwrap()
+        );
     }
 }

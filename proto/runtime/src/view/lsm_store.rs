@@ -61,29 +61,52 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         current => current?,
     };
-    let damaged =
-        || std::io::Error::new(std::io::ErrorKind::InvalidData, "the database's table list is corrupt");
+    let damaged = || {
+        std::io::Error::new(
+            std::io::ErrorKind::InvalidData,
+            "the database's table list is corrupt",
+        )
+    };
     let (number, rest) = current.split_first_chunk().ok_or_else(damaged)?;
     let checksum = rest.first_chunk().ok_or_else(damaged)?;
     let list = fs::read(folder.join(format!("v{}", u64::from_le_bytes(*number))))?;
-    if xxhash_rust::xxh3::xxh3_128(&list) == u128::from_le_bytes(*checksum) { Ok(()) } else { Err(damaged()) }
+    if xxhash_rust::xxh3::xxh3_128(&list) == u128::from_le_bytes(*checksum) {
+        Ok(())
+    } else {
+        Err(damaged())
+    }
 }
 
 impl Tree {
-    fn open(folder: &Path, name: &'static str, cache: &Arc<Cache>, trust: &Trust) -> lsm_tree::Result<Self> {
+    fn open(
+        folder: &Path,
+        name: &'static str,
+        cache: &Arc<Cache>,
+        trust: &Trust,
+    ) -> lsm_tree::Result<Self> {
         check_list(&folder.join(name))?;
-        let (seqno, visible) = (SequenceNumberCounter::default(), SequenceNumberCounter::default());
+        let (seqno, visible) = (
+            SequenceNumberCounter::default(),
+            SequenceNumberCounter::default(),
+        );
         let config = Config::new(folder.join(name), seqno.clone(), visible.clone());
         // Partition filters and indexes: otherwise one lookup would reload a whole one after cache eviction.
         let in_parts = || PinningPolicy::new([false, true]);
-        let config =
-            config.filter_block_partitioning_policy(in_parts()).index_block_partitioning_policy(in_parts());
+        let config = config
+            .filter_block_partitioning_policy(in_parts())
+            .index_block_partitioning_policy(in_parts());
         let tree = config.use_cache(cache.clone()).open()?;
         let next = tree.get_highest_seqno().map_or(0, |highest| highest + 1);
         seqno.fetch_max(next);
         visible.fetch_max(next);
         let merger = Merger::start(tree.clone(), seqno.clone(), trust.clone())?;
-        Ok(Self { name, tree, seqno, written: Mutex::new(Instant::now()), merger })
+        Ok(Self {
+            name,
+            tree,
+            seqno,
+            written: Mutex::new(Instant::now()),
+            merger,
+        })
     }
 
     fn get(&self, key: &[u8]) -> lsm_tree::Result<Option<Vec<u8>>> {
@@ -92,14 +115,19 @@ impl Tree {
 
     /// Returns the tree's generation, or `None` if it has never been active.
     fn turn(&self) -> lsm_tree::Result<Option<u64>> {
-        Ok(self.get(TURN)?.and_then(|bytes| bytes.try_into().ok()).map(u64::from_le_bytes))
+        Ok(self
+            .get(TURN)?
+            .and_then(|bytes| bytes.try_into().ok())
+            .map(u64::from_le_bytes))
     }
 
     /// Applies a batch atomically: either all of its changes reach the disk or none do.
     fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes =
-            changes.iter().map(|(key, value)| (key.len() + value.as_ref().map_or(0, Vec::len)) as u64).sum();
+        let bytes = changes
+            .iter()
+            .map(|(key, value)| (key.len() + value.as_ref().map_or(0, Vec::len)) as u64)
+            .sum();
         self.merger.expect(bytes);
         if bytes >= FLUSH_BYTES {
             self.ingest(changes)?;
@@ -139,7 +167,11 @@ impl Tree {
         self.tree.flush_active_memtable(self.seqno.get())?;
         **written = Instant::now();
         self.merger.wake();
-        if self.tree.l0_run_count() > MAX_UNMERGED { self.merger.help() } else { Ok(()) }
+        if self.tree.l0_run_count() > MAX_UNMERGED {
+            self.merger.help()
+        } else {
+            Ok(())
+        }
     }
 
     fn flush(&self) -> lsm_tree::Result<()> {
@@ -151,13 +183,18 @@ impl OnDisk for LsmStore {
     const IS_CRASH_SAFE: bool = true;
 
     fn open(folder: &Path) -> Result<Self, StoreError> {
-        let (cache, trust) = (Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)), Trust::new(folder));
+        let (cache, trust) = (
+            Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)),
+            Trust::new(folder),
+        );
         let map = catching("opening", || {
             let mut newest: Option<(u64, Tree)> = None;
             for name in NAMES.into_iter().filter(|name| folder.join(name).exists()) {
                 let tree = Tree::open(folder, name, &cache, &trust)?;
                 let turn = tree.turn()?;
-                if let Some(turn) = turn.filter(|turn| newest.as_ref().is_none_or(|(t, _)| t < turn)) {
+                if let Some(turn) =
+                    turn.filter(|turn| newest.as_ref().is_none_or(|(t, _)| t < turn))
+                {
                     newest = Some((turn, tree));
                 }
             }
@@ -171,7 +208,13 @@ impl OnDisk for LsmStore {
             }
         })?;
         let (folder, map) = (folder.to_path_buf(), RwLock::new(Arc::new(map)));
-        Ok(Self { folder, cache, map, beside: Mutex::default(), trust })
+        Ok(Self {
+            folder,
+            cache,
+            map,
+            beside: Mutex::default(),
+            trust,
+        })
     }
 }
 
@@ -187,7 +230,10 @@ fn turn_is(turn: u64) -> Changes {
 
 impl LsmStore {
     fn map(&self) -> Arc<Tree> {
-        self.map.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.map
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn beside(&self) -> MutexGuard<'_, Option<Arc<Tree>>> {
@@ -196,7 +242,11 @@ impl LsmStore {
 
     /// Returns the name of the inactive tree.
     fn other(&self) -> &'static str {
-        if self.map().name == NAMES[0] { NAMES[1] } else { NAMES[0] }
+        if self.map().name == NAMES[0] {
+            NAMES[1]
+        } else {
+            NAMES[0]
+        }
     }
 }
 
@@ -214,7 +264,10 @@ impl Store for LsmStore {
         self.trust.guard("listing", || {
             let (start, _) = wmall_kv::range_of(prefix, after);
             let end = prefix_end(prefix);
-            if after.zip(end.as_deref()).is_some_and(|(after, end)| after >= end) {
+            if after
+                .zip(end.as_deref())
+                .is_some_and(|(after, end)| after >= end)
+            {
                 return Ok(Vec::new());
             }
             let pairs = self.map().tree.range(
@@ -243,12 +296,19 @@ impl Store for LsmStore {
 
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
         self.tidy();
-        let open = || Tree::open(&self.folder, self.other(), &self.cache, &self.trust).map(Arc::new);
+        let open =
+            || Tree::open(&self.folder, self.other(), &self.cache, &self.trust).map(Arc::new);
         let tree = self.trust.guard("opening", open)?;
         *self.beside() = Some(tree.clone());
         let (folder, cache, trust) = (self.folder.clone(), self.cache.clone(), self.trust.clone());
         let map = RwLock::new(tree);
-        let beside = Self { folder, cache, map, beside: Mutex::default(), trust };
+        let beside = Self {
+            folder,
+            cache,
+            map,
+            beside: Mutex::default(),
+            trust,
+        };
         mark_origin(&beside, &self.folder)?;
         Ok(Box::new(beside))
     }
@@ -261,7 +321,10 @@ impl Store for LsmStore {
             tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1))?;
             tree.flush()
         })?;
-        let former = std::mem::replace(&mut *self.map.write().unwrap_or_else(PoisonError::into_inner), tree);
+        let former = std::mem::replace(
+            &mut *self.map.write().unwrap_or_else(PoisonError::into_inner),
+            tree,
+        );
         // Dropping waits for a running compaction, so do it after releasing the lock.
         drop(former);
         Ok(())
@@ -306,13 +369,22 @@ impl Freeze for LsmStore {
             // The lock keeps out half-applied batches. The engine's iterator pins the tables and memtable
             // that it started with, regardless of later compactions and flushes.
             let _written = tree.written.lock().unwrap_or_else(PoisonError::into_inner);
-            Ok::<_, StoreError>(tree.tree.range(wmall_kv::range_of(prefix, None), tree.seqno.get(), None))
+            Ok::<_, StoreError>(tree.tree.range(
+                wmall_kv::range_of(prefix, None),
+                tree.seqno.get(),
+                None,
+            ))
         })?;
         let (prefix, mut pairs) = (prefix.to_vec(), pairs);
         Ok(Box::new(std::iter::from_fn(move || {
-            let next = trust.guard("listing", || pairs.next().map(Guard::into_inner).transpose());
+            let next = trust.guard("listing", || {
+                pairs.next().map(Guard::into_inner).transpose()
+            });
             let pair = next.map(|pair| pair.map(|(key, value)| (key.to_vec(), value.to_vec())));
-            pair.transpose().filter(|pair| pair.as_ref().map_or(true, |(key, _)| key.starts_with(&prefix)))
+            pair.transpose().filter(|pair| {
+                pair.as_ref()
+                    .map_or(true, |(key, _)| key.starts_with(&prefix))
+            })
         })))
     }
 }
@@ -331,7 +403,9 @@ mod tests {
     use crate::view::Buffered;
 
     fn changes(keys: usize) -> Changes {
-        (0..keys).map(|n| (format!("k{n:05}").into(), Some(vec![1; 9]))).collect()
+        (0..keys)
+            .map(|n| (format!("k{n:05}").into(), Some(vec![1; 9])))
+            .collect()
     }
 
     #[test]
@@ -348,8 +422,20 @@ mod tests {
         store.tidy();
         assert_eq!(trees(), 1);
         store.tidy();
-        assert_eq!((store.scan(b"", None, 10).unwrap().len(), store.failed().is_none()), (3, true));
-        assert!(Store::beside(&store).unwrap().scan(b"", None, 10).unwrap().is_empty());
+        assert_eq!(
+            (
+                store.scan(b"", None, 10).unwrap().len(),
+                store.failed().is_none()
+            ),
+            (3, true)
+        );
+        assert!(
+            Store::beside(&store)
+                .unwrap()
+                .scan(b"", None, 10)
+                .unwrap()
+                .is_empty()
+        );
     }
 
     #[test]
@@ -359,9 +445,17 @@ mod tests {
         let value = |round: u8, n: usize| Some(vec![round; 50 + n % 50]);
         let round = |round: u8| -> Changes {
             let keys = (0..3000usize).filter(|n| round == 0 || n % 3 > 0);
-            keys.map(|n| (format!("k{n:05}").into(), value(round, n).filter(|_| n % 7 != 6))).collect()
+            keys.map(|n| {
+                (
+                    format!("k{n:05}").into(),
+                    value(round, n).filter(|_| n % 7 != 6),
+                )
+            })
+            .collect()
         };
-        store.apply(&Changes::from([(b"l".to_vec(), Some(b"behind".to_vec()))])).unwrap();
+        store
+            .apply(&Changes::from([(b"l".to_vec(), Some(b"behind".to_vec()))]))
+            .unwrap();
         store.apply(&round(0)).unwrap();
         let all = || store.freeze(b"k").unwrap();
         let before: Vec<Pair> = all().map(Result::unwrap).collect();
@@ -371,7 +465,9 @@ mod tests {
             store.apply(&round(n)).unwrap();
             store.flush();
             if n == 10 {
-                store.apply(&changes(3000).into_keys().map(|key| (key, None)).collect()).unwrap();
+                store
+                    .apply(&changes(3000).into_keys().map(|key| (key, None)).collect())
+                    .unwrap();
             }
             read.extend(frozen.by_ref().take(100).map(Result::unwrap));
         }
@@ -387,14 +483,23 @@ mod tests {
         let store = LsmStore::create_anew(&folder.path().join("view")).unwrap();
         for round in 0..40u8 {
             let all = changes(2000).into_keys();
-            store.apply(&all.map(|key| (key, (round != 39).then(|| vec![round; 99]))).collect()).unwrap();
+            store
+                .apply(
+                    &all.map(|key| (key, (round != 39).then(|| vec![round; 99])))
+                        .collect(),
+                )
+                .unwrap();
             store.flush();
         }
         let (map, deadline) = (store.map(), Instant::now() + Duration::from_secs(60));
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
         // One round writes 200 kB.
         while map.tree.disk_space() >= 4 * 200_000 {
-            assert!(Instant::now() < deadline, "{} bytes are not merged", map.tree.disk_space());
+            assert!(
+                Instant::now() < deadline,
+                "{} bytes are not merged",
+                map.tree.disk_space()
+            );
             std::thread::sleep(Duration::from_millis(10));
         }
     }
@@ -405,11 +510,22 @@ mod tests {
         let (path, model) = (folder.path().join("view"), wmall_kv::MemoryStore::default());
         let mut store = LsmStore::create_anew(&path).unwrap();
         for round in 0..12usize {
-            let (length, step) = if round % 3 == 1 { (9, 2) } else { (FLUSH_BYTES as usize / 50, 1) };
+            let (length, step) = if round % 3 == 1 {
+                (9, 2)
+            } else {
+                (FLUSH_BYTES as usize / 50, 1)
+            };
             let value = |n: usize| (n % 5 != round % 5).then(|| vec![round as u8; length]);
-            let keys = changes(80).into_keys().enumerate().skip(round).step_by(step);
+            let keys = changes(80)
+                .into_keys()
+                .enumerate()
+                .skip(round)
+                .step_by(step);
             let batch: Changes = keys.map(|(n, key)| (key, value(n))).collect();
-            let (frozen, before) = (store.freeze(b"k").unwrap(), model.scan(b"k", None, 99).unwrap());
+            let (frozen, before) = (
+                store.freeze(b"k").unwrap(),
+                model.scan(b"k", None, 99).unwrap(),
+            );
             store.apply(&batch).unwrap();
             model.apply(&batch).unwrap();
             assert!(frozen.map(Result::unwrap).eq(before), "round {round}");

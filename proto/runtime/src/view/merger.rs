@@ -38,8 +38,14 @@ struct FirstLevel {
     table_bytes: u64,
 }
 
-const USUAL: FirstLevel = FirstLevel { tables: 4, table_bytes: 16 << 20 };
-const BULK: FirstLevel = FirstLevel { tables: 16, table_bytes: 64 << 20 };
+const USUAL: FirstLevel = FirstLevel {
+    tables: 4,
+    table_bytes: 16 << 20,
+};
+const BULK: FirstLevel = FirstLevel {
+    tables: 16,
+    table_bytes: 64 << 20,
+};
 
 impl FirstLevel {
     fn of(bulk_for: u8, tree_bytes: u64, free_bytes: impl FnOnce() -> u64) -> Self {
@@ -53,7 +59,11 @@ impl FirstLevel {
 
 /// Returns the number of writes for which bulk mode remains on, after a write of `bytes` bytes.
 fn count_write(bulk_for: u8, bytes: u64) -> u8 {
-    if bytes >= BULK_BYTES { PATIENCE } else { bulk_for.saturating_sub(1) }
+    if bytes >= BULK_BYTES {
+        PATIENCE
+    } else {
+        bulk_for.saturating_sub(1)
+    }
 }
 
 struct Levels {
@@ -68,13 +78,24 @@ impl Levels {
     fn merge(&self) -> lsm_tree::Result<()> {
         let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
         // Running out of space would cost a rebuild, while more runs only slow reads down.
-        if self.tree.l0_run_count() < MAX_POSTPONED && free() < self.tree.disk_space().min(USUAL_ROOM) {
+        if self.tree.l0_run_count() < MAX_POSTPONED
+            && free() < self.tree.disk_space().min(USUAL_ROOM)
+        {
             return Ok(());
         }
-        let FirstLevel { tables, table_bytes } =
-            FirstLevel::of(self.bulk_for.load(Ordering::Relaxed), self.tree.disk_space(), free);
-        let strategy =
-            Arc::new(Leveled::default().with_l0_threshold(tables).with_table_target_size(table_bytes));
+        let FirstLevel {
+            tables,
+            table_bytes,
+        } = FirstLevel::of(
+            self.bulk_for.load(Ordering::Relaxed),
+            self.tree.disk_space(),
+            free,
+        );
+        let strategy = Arc::new(
+            Leveled::default()
+                .with_l0_threshold(tables)
+                .with_table_target_size(table_bytes),
+        );
         (0..MERGES).try_for_each(|_| self.tree.compact(strategy.clone(), self.seqno.get()))
     }
 
@@ -102,19 +123,35 @@ pub(super) struct Merger {
 
 impl Merger {
     /// Spawns the thread, which first compacts any tables left by an earlier process.
-    pub(super) fn start(tree: AnyTree, seqno: SequenceNumberCounter, trust: Trust) -> std::io::Result<Self> {
-        let levels = Arc::new(Levels { tree, seqno, bulk_for: AtomicU8::new(0) });
+    pub(super) fn start(
+        tree: AnyTree,
+        seqno: SequenceNumberCounter,
+        trust: Trust,
+    ) -> std::io::Result<Self> {
+        let levels = Arc::new(Levels {
+            tree,
+            seqno,
+            bulk_for: AtomicU8::new(0),
+        });
         let ((wake, woken), own) = (sync_channel(1), levels.clone());
-        let thread =
-            std::thread::Builder::new().name("view-merge".into()).spawn(move || own.run(&woken, &trust))?;
-        Ok(Self { levels, wake: Some(wake), thread: Some(thread) })
+        let thread = std::thread::Builder::new()
+            .name("view-merge".into())
+            .spawn(move || own.run(&woken, &trust))?;
+        Ok(Self {
+            levels,
+            wake: Some(wake),
+            thread: Some(thread),
+        })
     }
 
     /// Records a write of `bytes` bytes, which predicts the size of the next writes.
     pub(super) fn expect(&self, bytes: u64) {
         // Load and store do not race: the tree has one writer at a time.
         let bulk_for = &self.levels.bulk_for;
-        bulk_for.store(count_write(bulk_for.load(Ordering::Relaxed), bytes), Ordering::Relaxed);
+        bulk_for.store(
+            count_write(bulk_for.load(Ordering::Relaxed), bytes),
+            Ordering::Relaxed,
+        );
     }
 
     /// Notifies the thread of a new table.
@@ -146,10 +183,14 @@ mod tests {
 
     #[test]
     fn the_first_level_is_large_for_a_while_after_a_bulk_write_if_the_disk_has_room() {
-        let after =
-            |small_writes| (0..small_writes).fold(count_write(0, BULK_BYTES), |left, _| count_write(left, 9));
+        let after = |small_writes| {
+            (0..small_writes).fold(count_write(0, BULK_BYTES), |left, _| count_write(left, 9))
+        };
         let level = |bulk_for, free| FirstLevel::of(bulk_for, 0, || free);
-        assert_eq!([0, PATIENCE - 1, PATIENCE].map(|n| level(after(n), BULK_ROOM)), [BULK, BULK, USUAL]);
+        assert_eq!(
+            [0, PATIENCE - 1, PATIENCE].map(|n| level(after(n), BULK_ROOM)),
+            [BULK, BULK, USUAL]
+        );
         assert_eq!(level(after(0), BULK_ROOM - 1), USUAL);
         assert_eq!(level(count_write(0, BULK_BYTES - 1), BULK_ROOM), USUAL);
     }

@@ -32,35 +32,50 @@ mod tests {
         store.apply(&changes).unwrap();
         assert_eq!(store.get(b"a2").unwrap().unwrap(), b"v-a2");
         let keys = |pairs: Vec<Pair>| -> Vec<String> {
-            pairs.into_iter().map(|(k, _)| String::from_utf8(k).unwrap()).collect()
+            pairs
+                .into_iter()
+                .map(|(k, _)| String::from_utf8(k).unwrap())
+                .collect()
         };
-        assert_eq!(keys(store.scan(b"a", None, 10).unwrap()), ["a1", "a2", "a3"]);
+        assert_eq!(
+            keys(store.scan(b"a", None, 10).unwrap()),
+            ["a1", "a2", "a3"]
+        );
         assert_eq!(keys(store.scan(b"a", Some(b"a1"), 1).unwrap()), ["a2"]);
         assert_eq!(keys(store.scan(b"b", Some(b"a9"), 10).unwrap()), ["b1"]);
         // Each key-value pair is six bytes long.
-        let within = |after: &[u8], bounds| keys(store.scan_within(b"a", Some(after), bounds).unwrap());
+        let within =
+            |after: &[u8], bounds| keys(store.scan_within(b"a", Some(after), bounds).unwrap());
         assert_eq!(within(b"a0", (10, 6)), ["a1"]);
         assert_eq!(within(b"a0", (10, 7)), ["a1", "a2"]);
         assert_eq!(within(b"a0", (1, 7)), ["a1"]);
         assert_eq!(within(b"a2", (10, 1)), ["a3"], "one at the least");
         assert!(within(b"a3", (10, 1)).is_empty());
-        store.apply(&Changes::from([(b"a2".to_vec(), None)])).unwrap();
+        store
+            .apply(&Changes::from([(b"a2".to_vec(), None)]))
+            .unwrap();
         assert_eq!(store.get(b"a2").unwrap(), None);
         let beside = store.beside().unwrap();
-        beside.apply(&Changes::from([(b"c1".to_vec(), Some(b"new".to_vec()))])).unwrap();
+        beside
+            .apply(&Changes::from([(b"c1".to_vec(), Some(b"new".to_vec()))]))
+            .unwrap();
         assert_eq!(store.get(b"c1").unwrap(), None, "not yet");
         assert_eq!(store.get(b"a1").unwrap().unwrap(), b"v-a1");
         drop(beside);
         // An abandoned replacement leaves no data in the next one.
         let beside = store.beside().unwrap();
         assert!(beside.scan(b"", None, 10).unwrap().is_empty());
-        beside.apply(&Changes::from([(b"d1".to_vec(), Some(b"new".to_vec()))])).unwrap();
+        beside
+            .apply(&Changes::from([(b"d1".to_vec(), Some(b"new".to_vec()))]))
+            .unwrap();
         beside.flush();
         drop(beside);
         store.swap_in().unwrap();
         store.tidy();
         assert_eq!(keys(store.scan(b"", None, 10).unwrap()), ["d1"]);
-        store.apply(&Changes::from([(b"d2".to_vec(), Some(b"newer".to_vec()))])).unwrap();
+        store
+            .apply(&Changes::from([(b"d2".to_vec(), Some(b"newer".to_vec()))]))
+            .unwrap();
         store.flush();
         assert_eq!(keys(store.scan(b"", None, 10).unwrap()), ["d1", "d2"]);
         store.clear().unwrap();
@@ -77,10 +92,17 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let view = folder.path().join("view");
         let put = |store: &dyn Store, key: &str| {
-            store.apply(&Changes::from([(key.into(), Some(b"v".to_vec()))])).unwrap();
+            store
+                .apply(&Changes::from([(key.into(), Some(b"v".to_vec()))]))
+                .unwrap();
         };
         let keys = |store: &dyn Store| -> Vec<Vec<u8>> {
-            store.scan(b"", None, 10).unwrap().into_iter().map(|(key, _)| key).collect()
+            store
+                .scan(b"", None, 10)
+                .unwrap()
+                .into_iter()
+                .map(|(key, _)| key)
+                .collect()
         };
         for round in 0..3 {
             let store = match round {
@@ -97,7 +119,10 @@ mod tests {
             put(&store, "after");
             drop(store);
             let again = S::open_trusted(&view).unwrap();
-            assert_eq!(keys(&again), [b"after".to_vec(), format!("round-{round}").into_bytes()]);
+            assert_eq!(
+                keys(&again),
+                [b"after".to_vec(), format!("round-{round}").into_bytes()]
+            );
         }
     }
 
@@ -111,7 +136,13 @@ mod tests {
         store.mark_boot("earlier").unwrap();
         drop(store);
         copy_folder(&lsm, &copy, &mut Vec::new());
-        assert_eq!(LsmStore::open_trusted(&lsm).unwrap().scan(b"", None, 99).unwrap(), after(1));
+        assert_eq!(
+            LsmStore::open_trusted(&lsm)
+                .unwrap()
+                .scan(b"", None, 99)
+                .unwrap(),
+            after(1)
+        );
         assert!(LsmStore::open_trusted(&copy).is_none());
 
         let store = SledStore::create_anew(&sled).unwrap();
@@ -152,7 +183,9 @@ mod tests {
         for batch in 1..=batches {
             map.extend(batch_of(batch));
         }
-        map.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+        map.into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect()
     }
 
     fn batch_of(n: u32) -> Changes {
@@ -160,13 +193,20 @@ mod tests {
         for i in 0..8 {
             let key = format!("key-{:03}", (n * 37 + i * 11) % 200).into_bytes();
             let value = !(i + n).is_multiple_of(5);
-            changes.insert(key, value.then(|| format!("{n}-{i}").repeat(20).into_bytes()));
+            changes.insert(
+                key,
+                value.then(|| format!("{n}-{i}").repeat(20).into_bytes()),
+            );
         }
         changes
     }
 
     /// Copies a directory recursively, and appends the paths of the copied files to `files`.
-    fn copy_folder(from: &std::path::Path, to: &std::path::Path, files: &mut Vec<std::path::PathBuf>) {
+    fn copy_folder(
+        from: &std::path::Path,
+        to: &std::path::Path,
+        files: &mut Vec<std::path::PathBuf>,
+    ) {
         fs::create_dir(to).unwrap();
         for entry in fs::read_dir(from).unwrap() {
             let entry = entry.unwrap();
@@ -200,7 +240,10 @@ mod tests {
                     .current_dir(folder.path())
                     .output()
                     .unwrap();
-                let (stdout, stderr) = (output.stdout, String::from_utf8_lossy(&output.stderr).into_owned());
+                let (stdout, stderr) = (
+                    output.stdout,
+                    String::from_utf8_lossy(&output.stderr).into_owned(),
+                );
                 if output.status.success() {
                     break;
                 }
@@ -209,9 +252,16 @@ mod tests {
                     "{}{stderr}",
                     String::from_utf8_lossy(&stdout)
                 );
-                first = fs::read_to_string(folder.path().join("flip")).unwrap().parse::<usize>().unwrap() + 1;
+                first = fs::read_to_string(folder.path().join("flip"))
+                    .unwrap()
+                    .parse::<usize>()
+                    .unwrap()
+                    + 1;
                 let view = folder.path().join("view");
-                assert!(LsmStore::open_trusted(&view).is_none(), "the next start would end as well");
+                assert!(
+                    LsmStore::open_trusted(&view).is_none(),
+                    "the next start would end as well"
+                );
             }
             return;
         };
@@ -252,7 +302,9 @@ mod tests {
             files.sort();
             let mut state = (flip as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let mut rng = |sides: usize| {
-                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+                state = state
+                    .wrapping_mul(6_364_136_223_846_793_005)
+                    .wrapping_add(1_442_695_040_888_963_407);
                 (state >> 33) as usize % sides
             };
             // Half of the flips hit the first file, which is short and describes how to read the others.
@@ -270,19 +322,31 @@ mod tests {
                 refused += 1;
                 continue;
             };
-            let read =
-                store.get(b"position").and_then(|position| Ok((position, store.scan(b"", None, 1000)?)));
+            let read = store
+                .get(b"position")
+                .and_then(|position| Ok((position, store.scan(b"", None, 1000)?)));
             let Ok((position, pairs)) = read else {
                 assert!(store.failed().is_some());
                 drop(store);
-                assert!(S::open_trusted(&to).is_none(), "flip {flip}: it failed and is trusted again");
+                assert!(
+                    S::open_trusted(&to).is_none(),
+                    "flip {flip}: it failed and is trusted again"
+                );
                 refused += 1;
                 continue;
             };
             let position = position.map_or(0, |p| u32::from_le_bytes(p.try_into().unwrap()));
-            assert_eq!(pairs, after(position), "flip {flip}: byte {at} of {}", file.display());
+            assert_eq!(
+                pairs,
+                after(position),
+                "flip {flip}: byte {at} of {}",
+                file.display()
+            );
             shorter += u32::from(position < BATCHES);
         }
-        assert!(!all || refused + shorter > 25, "{refused} refused, {shorter} shorter");
+        assert!(
+            !all || refused + shorter > 25,
+            "{refused} refused, {shorter} shorter"
+        );
     }
 }

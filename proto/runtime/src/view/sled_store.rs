@@ -41,11 +41,17 @@ impl OnDisk for SledStore {
         let (tree, db) = catching("opening", || {
             let db = open_once_released(&config)?;
             let current = db.get(CURRENT)?;
-            let name = TREES.iter().find(|name| current.as_deref() == Some(name.as_bytes()));
+            let name = TREES
+                .iter()
+                .find(|name| current.as_deref() == Some(name.as_bytes()));
             let tree = db.open_tree(name.unwrap_or(&TREES[0]))?;
             Ok::<_, sled::Error>((tree, db))
         })?;
-        Ok(Self { tree: RwLock::new(tree), db, trust: Trust::new(folder) })
+        Ok(Self {
+            tree: RwLock::new(tree),
+            db,
+            trust: Trust::new(folder),
+        })
     }
 }
 
@@ -55,7 +61,9 @@ fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
     let deadline = Instant::now() + RELEASE;
     loop {
         match config.open() {
-            Err(error) if is_locked(&error) && Instant::now() < deadline => std::thread::sleep(PAUSE),
+            Err(error) if is_locked(&error) && Instant::now() < deadline => {
+                std::thread::sleep(PAUSE)
+            }
             outcome => return outcome,
         }
     }
@@ -68,19 +76,31 @@ fn is_locked(error: &sled::Error) -> bool {
 
 impl SledStore {
     fn tree(&self) -> sled::Tree {
-        self.tree.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.tree
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Returns the name of the inactive tree.
     fn other(&self) -> &'static str {
-        if self.tree().name() == TREES[0].as_bytes() { TREES[1] } else { TREES[0] }
+        if self.tree().name() == TREES[0].as_bytes() {
+            TREES[1]
+        } else {
+            TREES[0]
+        }
     }
 
     /// Removes a tree, emptying it in batches first. sled drops a tree under a single epoch pin and frees
     /// nothing until it finishes, so a tree with millions of keys would otherwise be held entirely in memory.
     fn remove_tree(&self, name: &str) -> Result<(), sled::Error> {
         use std::ops::Bound;
-        if !self.db.tree_names().iter().any(|there| there == name.as_bytes()) {
+        if !self
+            .db
+            .tree_names()
+            .iter()
+            .any(|there| there == name.as_bytes())
+        {
             return Ok(());
         }
         let tree = self.db.open_tree(name)?;
@@ -118,7 +138,9 @@ fn collect_garbage(changes: usize) {
 
 impl Store for SledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.trust.guard("reading", || Ok::<_, sled::Error>(self.tree().get(key)?.map(|v| v.to_vec())))
+        self.trust.guard("reading", || {
+            Ok::<_, sled::Error>(self.tree().get(key)?.map(|v| v.to_vec()))
+        })
     }
 
     fn scan_within(
@@ -128,7 +150,13 @@ impl Store for SledStore {
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
         self.trust.guard("listing", || {
-            wmall_kv::page(self.tree().range(wmall_kv::range_of(prefix, after)).take(limit), prefix, bytes)
+            wmall_kv::page(
+                self.tree()
+                    .range(wmall_kv::range_of(prefix, after))
+                    .take(limit),
+                prefix,
+                bytes,
+            )
         })
     }
 
@@ -140,7 +168,8 @@ impl Store for SledStore {
                 None => batch.remove(key.as_slice()),
             }
         }
-        self.trust.guard("writing", || self.tree().apply_batch(batch))?;
+        self.trust
+            .guard("writing", || self.tree().apply_batch(batch))?;
         collect_garbage(changes.len());
         Ok(())
     }
@@ -152,8 +181,14 @@ impl Store for SledStore {
 
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
         self.tidy();
-        let tree = self.trust.guard("opening", || self.db.open_tree(self.other()))?;
-        let beside = Self { tree: RwLock::new(tree), db: self.db.clone(), trust: self.trust.clone() };
+        let tree = self
+            .trust
+            .guard("opening", || self.db.open_tree(self.other()))?;
+        let beside = Self {
+            tree: RwLock::new(tree),
+            db: self.db.clone(),
+            trust: self.trust.clone(),
+        };
         beside.mark_boot(&boot_id())?;
         Ok(Box::new(beside))
     }
@@ -175,7 +210,9 @@ impl Store for SledStore {
 
     fn tidy(&self) {
         // `guard` records any failure, and the owner sees it through `failed`.
-        let _ = self.trust.guard("removing a tree", || self.remove_tree(self.other()));
+        let _ = self
+            .trust
+            .guard("removing a tree", || self.remove_tree(self.other()));
     }
 
     fn distrust(&self) {
@@ -207,15 +244,23 @@ mod tests {
     use crate::view::trust::suspect_mark;
 
     fn trees(store: &SledStore) -> usize {
-        store.db.tree_names().iter().filter(|name| TREES.iter().any(|t| **name == t.as_bytes())).count()
+        store
+            .db
+            .tree_names()
+            .iter()
+            .filter(|name| TREES.iter().any(|t| **name == t.as_bytes()))
+            .count()
     }
 
     #[test]
     fn a_tree_of_several_batches_is_removed_and_the_other_is_left() {
         let folder = tempfile::tempdir().unwrap();
         let store = SledStore::create_anew(&folder.path().join("view")).unwrap();
-        let changes =
-            |keys: usize| (0..keys).map(|n| (format!("k{n:05}").into(), Some(vec![1; 9]))).collect();
+        let changes = |keys: usize| {
+            (0..keys)
+                .map(|n| (format!("k{n:05}").into(), Some(vec![1; 9])))
+                .collect()
+        };
         store.apply(&changes(2 * REMOVAL_BATCH_KEYS + 500)).unwrap();
         let beside = store.beside().unwrap();
         beside.apply(&changes(3)).unwrap();
@@ -225,8 +270,21 @@ mod tests {
         store.tidy();
         assert_eq!(trees(&store), 1);
         store.tidy();
-        assert_eq!((store.scan(b"", None, 10).unwrap().len(), store.failed().is_none()), (3, true));
-        assert!(store.beside().unwrap().scan(b"", None, 10).unwrap().is_empty());
+        assert_eq!(
+            (
+                store.scan(b"", None, 10).unwrap().len(),
+                store.failed().is_none()
+            ),
+            (3, true)
+        );
+        assert!(
+            store
+                .beside()
+                .unwrap()
+                .scan(b"", None, 10)
+                .unwrap()
+                .is_empty()
+        );
     }
 
     #[test]

@@ -44,17 +44,23 @@ pub trait OnDisk: Store + Sized {
         let trust = Trust::new(folder);
         trust.distrust();
         let store = Self::open(folder)
-            .inspect_err(|e| tracing::warn!(name: "a_view_does_not_open", %e, "cannot open a database"))
+            .inspect_err(
+                |e| tracing::warn!(name: "a_view_does_not_open", %e, "cannot open a database"),
+            )
             .ok()?;
         let stored = store
             .get(BOOT_KEY)
-            .inspect_err(|e| tracing::warn!(name: "a_view_can_t_be_read", %e, "cannot read a database"))
+            .inspect_err(
+                |e| tracing::warn!(name: "a_view_can_t_be_read", %e, "cannot read a database"),
+            )
             .ok()?;
         // A view without a boot ID was never completely written, unless it is new.
-        let same = stored.as_deref().map(|b| !b.is_empty() && b == boot.as_bytes());
+        let same = stored
+            .as_deref()
+            .map(|b| !b.is_empty() && b == boot.as_bytes());
         let is_new = || store.scan(b"", None, 1).is_ok_and(|pairs| pairs.is_empty());
-        let is_durable =
-            Self::IS_CRASH_SAFE && store.get(DIRECTORY_KEY).ok()? == Some(directory_id(folder).ok()?);
+        let is_durable = Self::IS_CRASH_SAFE
+            && store.get(DIRECTORY_KEY).ok()? == Some(directory_id(folder).ok()?);
         if !is_durable && !same.unwrap_or_else(is_new) {
             tracing::info!(
                 name: "the_machine_was_started_anew_since_the_view_was_written",
@@ -70,7 +76,8 @@ pub trait OnDisk: Store + Sized {
     /// Creates an empty view. An existing one is renamed with the extension `.broken` for investigation; only
     /// the latest such copy is kept.
     fn create_anew(folder: &Path) -> Result<Self, StoreError> {
-        let failed = |e: std::io::Error| StoreError(format!("cannot replace the database directory: {e}"));
+        let failed =
+            |e: std::io::Error| StoreError(format!("cannot replace the database directory: {e}"));
         if folder.exists() {
             let aside = folder.with_extension("broken");
             if aside.exists() {
@@ -80,7 +87,9 @@ pub trait OnDisk: Store + Sized {
             sync_parent(folder).map_err(failed)?;
         }
         match fs::remove_file(suspect_mark(folder)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                return Err(failed(error));
+            }
             _ => {}
         }
         let store = Self::open(folder)?;
@@ -90,25 +99,41 @@ pub trait OnDisk: Store + Sized {
 
     /// Records that the view was written during boot `boot` of the machine.
     fn mark_boot(&self, boot: &str) -> Result<(), StoreError> {
-        self.apply(&Changes::from([(BOOT_KEY.to_vec(), Some(boot.as_bytes().to_vec()))]))
+        self.apply(&Changes::from([(
+            BOOT_KEY.to_vec(),
+            Some(boot.as_bytes().to_vec()),
+        )]))
     }
 }
 
 /// Returns a directory's inode number and creation time, which a copy does not share.
 fn directory_id(folder: &Path) -> Result<Vec<u8>, StoreError> {
     let metadata = fs::metadata(folder).map_err(|error| StoreError(error.to_string()))?;
-    let created = metadata.created().ok().and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
-    Ok(format!("{} {}", metadata.ino(), created.unwrap_or_default().as_nanos()).into())
+    let created = metadata
+        .created()
+        .ok()
+        .and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+    Ok(format!(
+        "{} {}",
+        metadata.ino(),
+        created.unwrap_or_default().as_nanos()
+    )
+    .into())
 }
 
 /// Records the current boot and the view's directory.
 pub(super) fn mark_origin(store: &impl OnDisk, folder: &Path) -> Result<(), StoreError> {
-    store.apply(&Changes::from([(DIRECTORY_KEY.to_vec(), Some(directory_id(folder)?))]))?;
+    store.apply(&Changes::from([(
+        DIRECTORY_KEY.to_vec(),
+        Some(directory_id(folder)?),
+    )]))?;
     store.mark_boot(&boot_id())
 }
 
 fn sync_parent(folder: &Path) -> std::io::Result<()> {
-    std::path::absolute(folder)?.parent().map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
+    std::path::absolute(folder)?
+        .parent()
+        .map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
 }
 
 /// Returns the path of the suspect marker. It lies next to the view's directory, which belongs to the engine.
@@ -126,7 +151,10 @@ pub(super) struct Trust {
 
 impl Trust {
     pub(super) fn new(folder: &Path) -> Self {
-        Self { folder: folder.to_path_buf(), failed: Arc::default() }
+        Self {
+            folder: folder.to_path_buf(),
+            failed: Arc::default(),
+        }
     }
 
     /// Runs an engine operation. After an error or a panic, the view is marked suspect and the next start
@@ -201,6 +229,8 @@ pub(super) fn catching<T, E: std::fmt::Display>(
 ) -> Result<T, StoreError> {
     match std::panic::catch_unwind(std::panic::AssertUnwindSafe(step)) {
         Ok(outcome) => outcome.map_err(|e| StoreError(e.to_string())),
-        Err(_) => Err(StoreError(format!("the database engine panicked while {what}"))),
+        Err(_) => Err(StoreError(format!(
+            "the database engine panicked while {what}"
+        ))),
     }
 }

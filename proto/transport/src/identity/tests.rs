@@ -34,10 +34,14 @@ fn a_certificate_is_due_after_two_thirds_and_when_it_lies_ahead() {
     assert!(peer.is_due(hours(120)) && peer.is_due(hours(131)));
     // Not valid yet by the local clock.
     assert!(peer.is_due(hours(99) - 1) && peer.is_due(0));
-    let valid = [hours(99) - 1, hours(99), hours(130) - 1, hours(130)].map(|now| peer.is_valid(now));
+    let valid =
+        [hours(99) - 1, hours(99), hours(130) - 1, hours(130)].map(|now| peer.is_valid(now));
     assert_eq!(valid, [false, true, true, false]);
     // A late time of issue in the serial number does not postpone the renewal.
-    let late = Peer { issued_ms: hours(1000), ..peer };
+    let late = Peer {
+        issued_ms: hours(1000),
+        ..peer
+    };
     assert_eq!(late.due_in(hours(100)), 20 * HOUR);
 }
 
@@ -47,7 +51,12 @@ fn certificates_begin_before_they_are_issued() {
     let now = SystemTime::now();
     let identity = Identity::load(&place.issue(Role::Data, "data-1", now)).unwrap();
     let seconds = |n: u64| n / 1000 * 1000;
-    let Peer { issued_ms, begins_ms, expires_ms, .. } = *identity.peer();
+    let Peer {
+        issued_ms,
+        begins_ms,
+        expires_ms,
+        ..
+    } = *identity.peer();
     assert_eq!(issued_ms, ms(now));
     assert_eq!(begins_ms, seconds(ms(now - HOUR)));
     assert_eq!(expires_ms, seconds(ms(now + LIFE)));
@@ -91,7 +100,10 @@ fn a_former_certificate_of_another_key_does_not_count() {
     let other = two(&stranger, now, now - 20 * DAY);
     std::fs::copy(other.join(FORMER_FILE), folder.join(FORMER_FILE)).unwrap();
     let early = ms(now - 2 * HOUR);
-    assert_eq!(Identity::load_at(&folder, early).unwrap().peer().issued_ms, ms(now));
+    assert_eq!(
+        Identity::load_at(&folder, early).unwrap().peer().issued_ms,
+        ms(now)
+    );
     // Issuing a new identity into the directory removes the previous certificate.
     place.issue(Role::Data, "data-1", now);
     assert!(!folder.join(FORMER_FILE).exists());

@@ -16,11 +16,18 @@ impl JoinHandler for Enrollment {
 }
 
 /// Serves join requests until the test's runtime shuts down.
-fn open(identity: &Identity, door: impl Fn(JoinRequest) -> JoinReply + Send + Sync + 'static) -> JoinAddress {
+fn open(
+    identity: &Identity,
+    door: impl Fn(JoinRequest) -> JoinReply + Send + Sync + 'static,
+) -> JoinAddress {
     let port = JoinServer::bind(loopback(), identity).unwrap();
     let join = port.0.local_addr().unwrap();
     tokio::spawn(async move { port.serve(Arc::new(Enrollment(Box::new(door)))).await });
-    JoinAddress { name: identity.peer().node.clone(), address: join.into(), join: join.into() }
+    JoinAddress {
+        name: identity.peer().node.clone(),
+        address: join.into(),
+        join: join.into(),
+    }
 }
 
 fn token(identity: &Identity, metadata: Vec<JoinAddress>) -> JoinToken {
@@ -48,11 +55,17 @@ async fn a_joiner_goes_past_every_error() {
     let issuer = place.issuer();
     let metadata = vec![
         open(&ahead, |_| no(ErrorCode::Internal, "it is not asked", "")),
-        open(&wrong, |_| no(ErrorCode::BadToken, "expired by the clock here", "")),
-        open(&well, move |request| issuer.answer(&request.csr, &subject(Role::Data, "data-1"))),
+        open(&wrong, |_| {
+            no(ErrorCode::BadToken, "expired by the clock here", "")
+        }),
+        open(&well, move |request| {
+            issuer.answer(&request.csr, &subject(Role::Data, "data-1"))
+        }),
     ];
     let name = NodeName::new("data-1").unwrap();
-    let joined = join(&place.folder("joined"), &token(&well, metadata), &name).await.unwrap();
+    let joined = join(&place.folder("joined"), &token(&well, metadata), &name)
+        .await
+        .unwrap();
     assert_eq!(joined.peer().node, name);
 }
 
@@ -64,14 +77,24 @@ async fn the_leaders_word_on_a_token_is_final() {
     let follows = |_: JoinRequest| no(ErrorCode::NotLeader, "does not lead", "metadata-2");
     let metadata = vec![
         open(&identities[0], follows),
-        open(&identities[1], |_| no(ErrorCode::BadToken, "the token was used, by data-4", "")),
+        open(&identities[1], |_| {
+            no(ErrorCode::BadToken, "the token was used, by data-4", "")
+        }),
         open(&identities[2], follows),
     ];
     let name = NodeName::new("data-1").unwrap();
-    let refused = join(&place.folder("refused"), &token(&identities[0], metadata), &name).await;
-    let JoinError::Refused(error) = refused.unwrap_err() else { panic!("another error") };
+    let refused = join(
+        &place.folder("refused"),
+        &token(&identities[0], metadata),
+        &name,
+    )
+    .await;
+    let JoinError::Refused(error) = refused.unwrap_err() else {
+        panic!("another error")
+    };
     assert_eq!(error.code, ErrorCode::BadToken);
-    let expected = "metadata-1, metadata-3: does not lead; metadata-2: the token was used, by data-4";
+    let expected =
+        "metadata-1, metadata-3: does not lead; metadata-2: the token was used, by data-4";
     assert_eq!(error.reason, expected);
 }
 
@@ -84,5 +107,8 @@ fn a_joiner_that_gives_up_names_all() {
     }
     let error = join_timeout_error(&said);
     assert_eq!(error.code, ErrorCode::Unreachable);
-    assert_eq!(error.reason, "no metadata node accepted the token; metadata-1: gone; metadata-2: late");
+    assert_eq!(
+        error.reason,
+        "no metadata node accepted the token; metadata-1: gone; metadata-2: late"
+    );
 }

@@ -16,7 +16,9 @@ fn no(code: ErrorCode, reason: &str) -> Result<Response, RpcError> {
 
 /// Returns a handler that responds with `NotLeader` and a hint that names `leader`.
 fn follower(leader: &str) -> Arc<FixedResponder> {
-    FixedResponder::new(Err(RpcError::new(ErrorCode::NotLeader, "does not lead").hint(leader)))
+    FixedResponder::new(Err(
+        RpcError::new(ErrorCode::NotLeader, "does not lead").hint(leader)
+    ))
 }
 
 /// Starts one reachable member for each handler and returns a client for them.
@@ -30,13 +32,19 @@ fn members(place: &TestCluster, says: &[&Arc<FixedResponder>]) -> Members {
 }
 
 fn asker(place: &TestCluster, addresses: &[MetadataAddress]) -> Members {
-    Members::new(Endpoint::client(&place.identity(Role::Admin, "admin")).unwrap(), addresses)
+    Members::new(
+        Endpoint::client(&place.identity(Role::Admin, "admin")).unwrap(),
+        addresses,
+    )
 }
 
 /// Starts a member whose certificate is not valid yet, so every caller rejects it.
 fn ahead(place: &TestCluster, name: &str) -> MetadataAddress {
     let folder = place.issue(Role::Metadata, name, SystemTime::now() + 3 * HOUR);
-    serve(&Identity::load(&folder).unwrap(), FixedResponder::new(Ok(Response::Done)))
+    serve(
+        &Identity::load(&folder).unwrap(),
+        FixedResponder::new(Ok(Response::Done)),
+    )
 }
 
 /// Starts a member that rejects every caller's certificate.
@@ -48,7 +56,10 @@ fn distrustful(place: &TestCluster, name: &str) -> MetadataAddress {
 
 /// Returns a member address at which a socket is bound but nothing responds.
 fn silent(socket: &std::net::UdpSocket, name: &str) -> MetadataAddress {
-    MetadataAddress { name: NodeName::new(name).unwrap(), address: socket.local_addr().unwrap().into() }
+    MetadataAddress {
+        name: NodeName::new(name).unwrap(),
+        address: socket.local_addr().unwrap().into(),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,10 +67,19 @@ async fn members_that_refuse_everybody_are_passed_over() {
     let place = TestCluster::new();
     let well = FixedResponder::new(Ok(Response::Done));
     let third = serve(&place.identity(Role::Metadata, "metadata-3"), well.clone());
-    let addresses = [ahead(&place, "metadata-1"), distrustful(&place, "metadata-2"), third];
+    let addresses = [
+        ahead(&place, "metadata-1"),
+        distrustful(&place, "metadata-2"),
+        third,
+    ];
     // Try every call method, with the failing members first in the list.
-    assert_eq!(asker(&place, &addresses).call(&STATUS).await, Ok(Response::Done));
-    let until = asker(&place, &addresses).call_until(&STATUS, Instant::now() + LONG).await;
+    assert_eq!(
+        asker(&place, &addresses).call(&STATUS).await,
+        Ok(Response::Done)
+    );
+    let until = asker(&place, &addresses)
+        .call_until(&STATUS, Instant::now() + LONG)
+        .await;
     assert_eq!(until, Ok(Response::Done));
     let any = asker(&place, &addresses);
     for _ in 0..addresses.len() {
@@ -73,16 +93,27 @@ async fn members_that_refuse_everybody_are_passed_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_all_members_refuse_is_denied_and_names_them() {
     let place = TestCluster::new();
-    let addresses = [ahead(&place, "metadata-1"), distrustful(&place, "metadata-2")];
+    let addresses = [
+        ahead(&place, "metadata-1"),
+        distrustful(&place, "metadata-2"),
+    ];
     let members = asker(&place, &addresses);
     // All members have rejected the call, so it returns before the deadline.
-    let until = members.call_until(&STATUS, Instant::now() + LONG).await.unwrap_err();
+    let until = members
+        .call_until(&STATUS, Instant::now() + LONG)
+        .await
+        .unwrap_err();
     let around = members.call_around(&STATUS, LONG).await.unwrap_err();
     let each = members.call_each(&STATUS).await.unwrap_err();
     for error in [until, around, each] {
         assert_eq!(error.code, ErrorCode::Denied, "{error}");
         for member in &addresses {
-            assert!(error.reason.contains(&format!("{} at {}", member.name, member.address)), "{error}");
+            assert!(
+                error
+                    .reason
+                    .contains(&format!("{} at {}", member.name, member.address)),
+                "{error}"
+            );
         }
     }
 }
@@ -105,10 +136,17 @@ async fn a_refusal_beats_silence_and_both_are_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_verdict_is_final_at_once() {
-    for code in [ErrorCode::NotFound, ErrorCode::AlreadyExists, ErrorCode::BadRequest, ErrorCode::Locked] {
+    for code in [
+        ErrorCode::NotFound,
+        ErrorCode::AlreadyExists,
+        ErrorCode::BadRequest,
+        ErrorCode::Locked,
+    ] {
         let place = TestCluster::new();
-        let (first, second) =
-            (FixedResponder::new(no(code, "so it is")), FixedResponder::new(Ok(Response::Done)));
+        let (first, second) = (
+            FixedResponder::new(no(code, "so it is")),
+            FixedResponder::new(Ok(Response::Done)),
+        );
         let members = members(&place, &[&first, &second]);
         let expected = no(code, "so it is");
         assert_eq!(members.call(&STATUS).await, expected);
@@ -121,11 +159,18 @@ async fn a_verdict_is_final_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_members_own_trouble_leads_on_to_the_next() {
-    let own = [ErrorCode::Denied, ErrorCode::Internal, ErrorCode::ShuttingDown, ErrorCode::DiskFailed];
+    let own = [
+        ErrorCode::Denied,
+        ErrorCode::Internal,
+        ErrorCode::ShuttingDown,
+        ErrorCode::DiskFailed,
+    ];
     for code in own {
         let place = TestCluster::new();
-        let (first, second) =
-            (FixedResponder::new(no(code, "mine")), FixedResponder::new(Ok(Response::Done)));
+        let (first, second) = (
+            FixedResponder::new(no(code, "mine")),
+            FixedResponder::new(Ok(Response::Done)),
+        );
         let members = members(&place, &[&first, &second]);
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
         // The next call starts at the member that responded.
@@ -143,7 +188,10 @@ async fn each_member_is_asked_once_and_the_leaders_word_counts() {
     let error = members.call(&STATUS).await.unwrap_err();
     let reason = "metadata-1, metadata-3: does not lead; metadata-2: a defect";
     assert_eq!(error, RpcError::new(ErrorCode::Internal, reason));
-    assert_eq!((others[0].asked(), leader.asked(), others[1].asked()), (1, 1, 1));
+    assert_eq!(
+        (others[0].asked(), leader.asked(), others[1].asked()),
+        (1, 1, 1)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -152,11 +200,17 @@ async fn a_busy_leader_is_not_passed_over() {
     let full = || FixedResponder::new(no(ErrorCode::Busy, "full"));
     let (leader, other, third) = (full(), follower("metadata-1"), follower("metadata-1"));
     let first_asked = members(&place, &[&leader, &other, &third]);
-    assert_eq!(first_asked.call(&STATUS).await.unwrap_err().code, ErrorCode::Busy);
+    assert_eq!(
+        first_asked.call(&STATUS).await.unwrap_err().code,
+        ErrorCode::Busy
+    );
     assert_eq!((leader.asked(), other.asked(), third.asked()), (1, 1, 0));
     let (other, leader, third) = (follower("metadata-2"), full(), follower("metadata-2"));
     let then_asked = members(&place, &[&other, &leader, &third]);
-    assert_eq!(then_asked.call(&STATUS).await.unwrap_err().code, ErrorCode::Busy);
+    assert_eq!(
+        then_asked.call(&STATUS).await.unwrap_err().code,
+        ErrorCode::Busy
+    );
     assert_eq!((other.asked(), leader.asked(), third.asked()), (1, 1, 0));
 }
 
@@ -164,12 +218,17 @@ async fn a_busy_leader_is_not_passed_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_former_leader_is_skipped() {
     let place = TestCluster::new();
-    let (former, leader) =
-        (FixedResponder::new(no(ErrorCode::Busy, "full")), FixedResponder::new(Ok(Response::Done)));
+    let (former, leader) = (
+        FixedResponder::new(no(ErrorCode::Busy, "full")),
+        FixedResponder::new(Ok(Response::Done)),
+    );
     let follower = follower("metadata-3");
     let members = members(&place, &[&former, &follower, &leader]);
     assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
-    assert_eq!((former.asked(), follower.asked(), leader.asked()), (1, 1, 1));
+    assert_eq!(
+        (former.asked(), follower.asked(), leader.asked()),
+        (1, 1, 1)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -196,11 +255,20 @@ async fn a_leader_at_an_address_that_no_configuration_has_is_found_by_a_member_s
     let place = TestCluster::new();
     let leads = FixedResponder::new(Ok(Response::Done));
     let leader = serve(&place.identity(Role::Metadata, "metadata-2"), leads.clone());
-    let first = serve(&place.identity(Role::Metadata, "metadata-1"), follower(&leader.to_string()));
+    let first = serve(
+        &place.identity(Role::Metadata, "metadata-1"),
+        follower(&leader.to_string()),
+    );
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     // First a leader whose address has changed, then one that is missing from the configuration.
-    for seeds in [vec![first.clone(), silent(&socket, "metadata-2")], vec![first.clone()]] {
-        assert_eq!(asker(&place, &seeds).call(&STATUS).await, Ok(Response::Done));
+    for seeds in [
+        vec![first.clone(), silent(&socket, "metadata-2")],
+        vec![first.clone()],
+    ] {
+        assert_eq!(
+            asker(&place, &seeds).call(&STATUS).await,
+            Ok(Response::Done)
+        );
     }
     assert_eq!(leads.asked(), 2);
 }
@@ -208,9 +276,16 @@ async fn a_leader_at_an_address_that_no_configuration_has_is_found_by_a_member_s
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_map_s_members_are_asked_and_seeds_again_when_these_are_silent() {
     let place = TestCluster::new();
-    let says = [FixedResponder::new(Ok(Response::Done)), FixedResponder::new(Ok(Response::Done))];
-    let served =
-        |at: usize| serve(&place.identity(Role::Metadata, &format!("metadata-{}", at + 1)), says[at].clone());
+    let says = [
+        FixedResponder::new(Ok(Response::Done)),
+        FixedResponder::new(Ok(Response::Done)),
+    ];
+    let served = |at: usize| {
+        serve(
+            &place.identity(Role::Metadata, &format!("metadata-{}", at + 1)),
+            says[at].clone(),
+        )
+    };
     let (seed, other) = (served(0), served(1));
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let members = asker(&place, std::slice::from_ref(&seed));
@@ -221,7 +296,11 @@ async fn the_map_s_members_are_asked_and_seeds_again_when_these_are_silent() {
     members.learn(&[silent(&socket, "metadata-3")]);
     let until = members.call_until(&STATUS, Instant::now() + LONG).await;
     assert_eq!(until, Ok(Response::Done));
-    assert_eq!((says[0].asked(), says[1].asked()), (1, 1), "the configuration is right where the map is not");
+    assert_eq!(
+        (says[0].asked(), says[1].asked()),
+        (1, 1),
+        "the configuration is right where the map is not"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -247,9 +326,15 @@ async fn dials_host_names_and_both_address_families() {
     tokio::spawn(async move { serving.serve(handler).await });
     for host in ["localhost", "127.0.0.1", "[::1]"] {
         let member = format!("metadata-1={host}:{port}").parse().unwrap();
-        assert_eq!(asker(&place, &[member]).call(&STATUS).await, Ok(Response::Done), "{host}");
+        assert_eq!(
+            asker(&place, &[member]).call(&STATUS).await,
+            Ok(Response::Done),
+            "{host}"
+        );
     }
-    let nowhere = format!("metadata-1=no-such-host.invalid:{port}").parse().unwrap();
+    let nowhere = format!("metadata-1=no-such-host.invalid:{port}")
+        .parse()
+        .unwrap();
     let error = asker(&place, &[nowhere]).call(&STATUS).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unreachable);
     assert!(error.reason.contains("no-such-host.invalid"), "{error}");

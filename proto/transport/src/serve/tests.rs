@@ -12,12 +12,19 @@ use crate::testing::{FixedResponder, STATUS, TestCluster, serve};
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn target(member: MetadataAddress) -> Target {
-    Target { role: Role::Metadata, node: member.name, address: member.address }
+    Target {
+        role: Role::Metadata,
+        node: member.name,
+        address: member.address,
+    }
 }
 
 /// Starts a server that responds `Done` to every call.
 fn server(place: &TestCluster) -> Target {
-    target(serve(&place.identity(Role::Metadata, "metadata-1"), FixedResponder::new(Ok(Response::Done))))
+    target(serve(
+        &place.identity(Role::Metadata, "metadata-1"),
+        FixedResponder::new(Ok(Response::Done)),
+    ))
 }
 
 #[tokio::test]
@@ -33,8 +40,16 @@ async fn one_holder_s_connections_leave_room_for_others() {
             Err(error) => break error,
         }
     };
-    assert_eq!((held.len(), refused.code), (256, ErrorCode::Busy), "{refused}");
-    for (role, name) in [(Role::Client, "other"), (Role::Admin, "operator"), (Role::Metadata, "metadata-2")] {
+    assert_eq!(
+        (held.len(), refused.code),
+        (256, ErrorCode::Busy),
+        "{refused}"
+    );
+    for (role, name) in [
+        (Role::Client, "other"),
+        (Role::Admin, "operator"),
+        (Role::Metadata, "metadata-2"),
+    ] {
         let endpoint = Endpoint::client(&place.identity(role, name)).unwrap();
         endpoint.call(&server, &STATUS, TIMEOUT).await.unwrap();
     }
@@ -42,7 +57,10 @@ async fn one_holder_s_connections_leave_room_for_others() {
     // The server notices the closed connection after a short delay.
     let deadline = std::time::Instant::now() + TIMEOUT;
     loop {
-        let again = Endpoint::client(&hoarder).unwrap().call(&server, &STATUS, TIMEOUT).await;
+        let again = Endpoint::client(&hoarder)
+            .unwrap()
+            .call(&server, &STATUS, TIMEOUT)
+            .await;
         match again {
             Ok(_) => break,
             Err(error) => assert!(std::time::Instant::now() < deadline, "{error}"),
@@ -66,7 +84,10 @@ async fn declared_header_length_reserves_no_memory() {
         held.push((send, receive));
     }
     // Headers larger than `HEADER_STEP` are still accepted, even from the misbehaving client.
-    let large = MetadataRequest::Renew { csr: vec![7; 2 << 20] }.into();
+    let large = MetadataRequest::Renew {
+        csr: vec![7; 2 << 20],
+    }
+    .into();
     for endpoint in [&other, &byzantine] {
         endpoint.call(&server, &large, TIMEOUT).await.unwrap();
     }

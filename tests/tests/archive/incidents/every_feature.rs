@@ -27,19 +27,29 @@ impl Site {
             .output()
             .unwrap();
         let text = |bytes| String::from_utf8_lossy(bytes).trim().to_string();
-        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+        if output.status.success() {
+            Ok(text(&output.stdout))
+        } else {
+            Err(text(&output.stderr))
+        }
     }
 
     #[track_caller]
     fn run(&self, command: &str) -> String {
-        self.attempt(command).unwrap_or_else(|error| panic!("{command}: {error}"))
+        self.attempt(command)
+            .unwrap_or_else(|error| panic!("{command}: {error}"))
     }
 
     fn up() -> Self {
-        let options = "--data 3 --scheme 3x --scheme rs:2+1 --pgs 16 --merchants 1 --channels 1 --gateway";
+        let options =
+            "--data 3 --scheme 3x --scheme rs:2+1 --pgs 16 --merchants 1 --channels 1 --gateway";
         let net = Net::up(3, &Vec::from_iter(options.split(' ')));
         net.cluster.write("file", CONTENT.as_bytes());
-        let mut site = Self { s3: S3::of(&net.cluster, "gateway-1"), net, records: Vec::new() };
+        let mut site = Self {
+            s3: S3::of(&net.cluster, "gateway-1"),
+            net,
+            records: Vec::new(),
+        };
         for command in [
             "bucket create web --pool rs-2-1",
             "bucket set web --public",
@@ -58,7 +68,9 @@ impl Site {
     }
 
     fn bank(&self) -> String {
-        self.net.cluster.json(&["chain", "key", "show", &self.net.cluster.path("bank.key")])["account"]
+        self.net
+            .cluster
+            .json(&["chain", "key", "show", &self.net.cluster.path("bank.key")])["account"]
             .as_str()
             .unwrap()
             .into()
@@ -73,9 +85,11 @@ impl Site {
     }
 
     fn wait_stable(&self) {
-        self.net.cluster.wait_status("the disks are verified", LONG, |status| {
-            wmall_tests::status::chunks(status, &["unavailable", "danger"]) == 0
-        });
+        self.net
+            .cluster
+            .wait_status("the disks are verified", LONG, |status| {
+                wmall_tests::status::chunks(status, &["unavailable", "danger"]) == 0
+            });
     }
 
     fn rebuild(&self, options: &str) {
@@ -90,20 +104,30 @@ impl Site {
 
     fn assert_records_and_chains(&mut self) {
         for id in &self.records {
-            assert_eq!(self.run(&format!("private get invoices {id} -O - --key bank.key")), CONTENT);
+            assert_eq!(
+                self.run(&format!("private get invoices {id} -O - --key bank.key")),
+                CONTENT
+            );
         }
         self.net.grow_past(self.net.top());
         let channel = "--config net/channels/channel-1.toml chain";
-        self.run(&format!("{channel} transfer {} 1 --key net/accounts/operator.key", self.bank()));
+        self.run(&format!(
+            "{channel} transfer {} 1 --key net/accounts/operator.key",
+            self.bank()
+        ));
         self.net.allow_deletion();
         self.net.assert_final_blocks_are_readable();
         wait_until("the channel's archive is whole", LONG, || {
-            let status: Value =
-                serde_json::from_str(&self.attempt(&format!("-o json {channel} status")).unwrap_or_default())
-                    .unwrap_or_default();
-            status["validators"]
-                .as_array()
-                .is_some_and(|all| all.iter().all(|one| one["persisted_height"] == one["height"]))
+            let status: Value = serde_json::from_str(
+                &self
+                    .attempt(&format!("-o json {channel} status"))
+                    .unwrap_or_default(),
+            )
+            .unwrap_or_default();
+            status["validators"].as_array().is_some_and(|all| {
+                all.iter()
+                    .all(|one| one["persisted_height"] == one["height"])
+            })
         });
     }
 
@@ -123,16 +147,22 @@ fn every_feature_survives_each_recovery() {
     let mut site = Site::up();
     site.net.cluster.user("admin", "mallory", &[]);
     site.net.back_up_metadata();
-    std::fs::copy(site.net.cluster.path("metadata.snap"), site.net.cluster.path("backup.snap")).unwrap();
+    std::fs::copy(
+        site.net.cluster.path("metadata.snap"),
+        site.net.cluster.path("backup.snap"),
+    )
+    .unwrap();
     site.run("node revoke mallory");
     site.run(&format!("private grant invoices {}", site.bank()));
-    site.records.push(site.run("private put invoices file --key bank.key"));
+    site.records
+        .push(site.run("private put invoices file --key bank.key"));
     site.run("seal rotate orders");
     let newer = site.run("put file orders/second");
     let read_newer = format!("get {newer} --keys-of orders -O -");
     site.net.grow_past(60);
     let is_revoked = |site: &Site| {
-        site.attempt("--config mallory/client.toml user ls").is_err_and(|error| error.contains("denied"))
+        site.attempt("--config mallory/client.toml user ls")
+            .is_err_and(|error| error.contains("denied"))
     };
 
     // A disk and a validator are lost.
@@ -146,13 +176,19 @@ fn every_feature_survives_each_recovery() {
     site.net.restore_metadata();
     site.wait_stable();
     assert!(is_revoked(&site));
-    assert_eq!(site.run(&format!("private get invoices {} -O -", site.records[0])), CONTENT);
+    assert_eq!(
+        site.run(&format!("private get invoices {} -O -", site.records[0])),
+        CONTENT
+    );
     assert!(site.attempt(&format!("get {newer} -O -")).is_err());
     site.rebuild(" --backup backup.snap");
     assert!(is_revoked(&site));
     site.review_access();
     site.run("seal restore orders");
-    assert_eq!([site.run("get orders/first -O -"), site.run(&read_newer)], [CONTENT; 2]);
+    assert_eq!(
+        [site.run("get orders/first -O -"), site.run(&read_newer)],
+        [CONTENT; 2]
+    );
     site.run("private recover invoices --files metadata.files");
     site.assert_records_and_chains();
 
@@ -173,16 +209,35 @@ fn every_feature_survives_each_recovery() {
     let buckets = site.net.cluster.json(&["bucket", "ls"]);
     let users = site.net.cluster.json(&["user", "ls"]);
     site.rebuild("");
-    wait_until("the level is raised", LONG, || site.attempt("upgrade finalize").is_ok());
+    wait_until("the level is raised", LONG, || {
+        site.attempt("upgrade finalize").is_ok()
+    });
     site.run("user grants on");
     for bucket in buckets.as_array().unwrap() {
         let name = bucket["name"].as_str().unwrap().parse().unwrap();
-        let retention = if wmall_archive::is_long_bucket(&name) { " --retain forever" } else { "" };
+        let retention = if wmall_archive::is_long_bucket(&name) {
+            " --retain forever"
+        } else {
+            ""
+        };
         site.run(&format!("bucket create {name}{retention}"));
     }
     for user in users.as_array().unwrap() {
-        let scopes = Vec::from_iter(user["scopes"].as_array().unwrap().iter().filter_map(Value::as_str));
-        site.run(format!("user set {} {}", user["name"].as_str().unwrap(), scopes.join(" ")).trim());
+        let scopes = Vec::from_iter(
+            user["scopes"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter_map(Value::as_str),
+        );
+        site.run(
+            format!(
+                "user set {} {}",
+                user["name"].as_str().unwrap(),
+                scopes.join(" ")
+            )
+            .trim(),
+        );
     }
     site.run("seal restore orders");
     assert_eq!(site.run(&read_newer), CONTENT);
@@ -198,5 +253,8 @@ fn every_feature_survives_each_recovery() {
     site.net.wait_finding("CHAIN_STOPPED");
     site.net.resume();
     site.assert_records_and_chains();
-    crate::chain::found_a_successor(&site.net.cluster, &site.net.cluster.path("net/accounts/operator.key"));
+    crate::chain::found_a_successor(
+        &site.net.cluster,
+        &site.net.cluster.path("net/accounts/operator.key"),
+    );
 }

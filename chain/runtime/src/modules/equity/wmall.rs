@@ -26,8 +26,9 @@ pub const NEEDS_PROPOSAL: u16 = 1600;
 
 /// The modules that have actions for the council.
 #[deprecated(note = "use `has_decisions`")]
-pub const DECIDING_MODULES: [&str; 9] =
-    ["council", "members", "reserve", "equity", "rewards", "market", "gov", "channels", "shielded"];
+pub const DECIDING_MODULES: [&str; 9] = [
+    "council", "members", "reserve", "equity", "rewards", "market", "gov", "channels", "shielded",
+];
 
 /// The names of the modules' accounts.
 pub(crate) const UNRELEASED: &str = "unreleased";
@@ -57,7 +58,10 @@ pub fn module_accounts() -> [(AccountId, &'static str); 13] {
         (pot(MARKET_MODULE, CLEARING), "the market"),
         (pot(MARKET_MODULE, BUYBACK), "the buyback"),
         (pot(GOV_MODULE, LOCKS), "the locked WMALL"),
-        (pot(GOV_MODULE, PROPOSAL_DEPOSITS), "the deposits of proposals"),
+        (
+            pot(GOV_MODULE, PROPOSAL_DEPOSITS),
+            "the deposits of proposals",
+        ),
         (pot(MALL_MODULE, ESCROW), "the escrow of orders"),
         (pot(MALL_MODULE, STAKES), "the shops' stakes"),
         (pot(MALL_MODULE, BIDS), "the bids for advertising"),
@@ -80,7 +84,11 @@ pub(crate) enum Request {
     /// WMALL has been listed.
     Start,
     /// Pays from the treasury.
-    Draw { to: AccountId, asset: AssetId, units: u64 },
+    Draw {
+        to: AccountId,
+        asset: AssetId,
+        units: u64,
+    },
     /// Trades in a merchant's points have paid these fees.
     CountFees { merchant: AccountId, units: u64 },
     /// The buyback has funds.
@@ -104,8 +112,13 @@ pub fn faulty(seats: usize) -> usize {
 
 /// Returns the id of WMALL once it is listed.
 pub(crate) fn listed(context: &Context<'_, '_>) -> Outcome<AssetId> {
-    let asset = context.get(&WMALL, &()).ok_or(crate::equity::Error::NoWmall)?;
-    context.get(&LISTED, &()).map(|_| asset).ok_or(crate::equity::Error::NotListed.into())
+    let asset = context
+        .get(&WMALL, &())
+        .ok_or(crate::equity::Error::NoWmall)?;
+    context
+        .get(&LISTED, &())
+        .map(|_| asset)
+        .ok_or(crate::equity::Error::NotListed.into())
 }
 
 pub(crate) fn is_handed_over(context: &Context<'_, '_>) -> bool {
@@ -124,9 +137,15 @@ pub(crate) fn pay_income(
         return pay_fee(context, from, units);
     }
     context.transfer((from, &pot(EQUITY_MODULE, INCOME)), point(context)?, units)?;
-    merchant.map_or(Ok(()), |merchant| Request::CountFees { merchant, units }.send(context, REWARDS_MODULE))
+    merchant.map_or(Ok(()), |merchant| {
+        Request::CountFees { merchant, units }.send(context, REWARDS_MODULE)
+    })
 }
 
 pub(crate) fn in_wmall(units: &u64) -> Part {
-    Part::Quantity { units: *units, decimals: WMALL_DECIMALS, unit: "WMALL".into() }
+    Part::Quantity {
+        units: *units,
+        decimals: WMALL_DECIMALS,
+        unit: "WMALL".into(),
+    }
 }

@@ -15,7 +15,9 @@ pub const POINT_DECIMALS: u8 = 4;
 pub(crate) const MAX_AMOUNT: u64 = 1_000_000_000_000_000;
 
 pub(crate) fn point(context: &Context<'_, '_>) -> Outcome<AssetId> {
-    context.get(&POINT, &()).ok_or(crate::reserve::Error::NoPoint.into())
+    context
+        .get(&POINT, &())
+        .ok_or(crate::reserve::Error::NoPoint.into())
 }
 
 /// Pays POINT to the ledger's fee account.
@@ -27,5 +29,9 @@ pub(crate) fn pay_fee(context: &mut Context<'_, '_>, from: &AccountId, units: u6
 }
 
 pub(crate) fn in_point(units: &u64) -> Part {
-    Part::Quantity { units: *units, decimals: POINT_DECIMALS, unit: "POINT".into() }
+    Part::Quantity {
+        units: *units,
+        decimals: POINT_DECIMALS,
+        unit: "POINT".into(),
+    }
 }

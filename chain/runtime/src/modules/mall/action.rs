@@ -64,7 +64,18 @@ pub enum Movement {
 
 /// The level of detail of a data provider's report. Each level includes the coarser ones.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema,
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Encode,
+    Decode,
+    Serialize,
+    Deserialize,
+    JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "ReportDetail")]
@@ -116,7 +127,10 @@ impl std::str::FromStr for Units {
     fn from_str(text: &str) -> Result<Self, &'static str> {
         let rule = "write a SKU and a whole number, such as MUG=2";
         let (sku, quantity) = text.rsplit_once(['=', '＝']).ok_or(rule)?;
-        Ok(Self { sku: sku.trim().into(), quantity: quantity.trim().parse().map_err(|_| rule)? })
+        Ok(Self {
+            sku: sku.trim().into(),
+            quantity: quantity.trim().parse().map_err(|_| rule)?,
+        })
     }
 }
 
@@ -232,11 +246,22 @@ pub enum Act {
     /// A merchant without open orders closes its shop, and gets the stake back.
     Unstake,
     /// Adds or changes products: all of them, or none.
-    List { merchant: AccountId, products: Vec<Listing> },
+    List {
+        merchant: AccountId,
+        products: Vec<Listing>,
+    },
     /// Takes variants off sale. Open orders are not affected.
-    Delist { merchant: AccountId, skus: Vec<String> },
+    Delist {
+        merchant: AccountId,
+        skus: Vec<String>,
+    },
     /// Changes a variant's stock.
-    Stock { merchant: AccountId, sku: String, change: StockChange, reference: String },
+    Stock {
+        merchant: AccountId,
+        sku: String,
+        change: StockChange,
+        reference: String,
+    },
     /// Reserves the stock, and moves the payment into escrow.
     Place(Box<Purchase>),
     /// Takes a step for an order.
@@ -257,13 +282,23 @@ pub enum Act {
         limit: u64,
     },
     /// Like `place`, with a delivery method or a coupon.
-    Checkout { purchase: Box<Purchase>, choices: Choices },
+    Checkout {
+        purchase: Box<Purchase>,
+        choices: Choices,
+    },
     /// Replaces a shop's policy.
     SetPolicy { merchant: AccountId, policy: Policy },
     /// Starts, replaces or ends the sales of up to 256 variants.
-    SetSales { merchant: AccountId, markdowns: Vec<Markdown> },
+    SetSales {
+        merchant: AccountId,
+        markdowns: Vec<Markdown>,
+    },
     /// States whether up to 256 variants are services, which need no delivery.
-    SetServices { merchant: AccountId, skus: Vec<String>, is_service: bool },
+    SetServices {
+        merchant: AccountId,
+        skus: Vec<String>,
+        is_service: bool,
+    },
     /// Adds a coupon, or replaces its terms.
     SetCoupon { merchant: AccountId, coupon: Coupon },
     /// Makes a coupon expire now.
@@ -277,7 +312,11 @@ pub enum Act {
         reference: String,
     },
     /// Blocks or unblocks a customer's new orders.
-    Block { merchant: AccountId, buyer: AccountId, is_blocked: bool },
+    Block {
+        merchant: AccountId,
+        buyer: AccountId,
+        is_blocked: bool,
+    },
     /// A data provider sets its prices.
     OfferReports(ReportPrices),
     /// A merchant lets the orders that close from now on count in one provider's reports, or in none.
@@ -314,7 +353,9 @@ pub enum Event {
 impl Event {
     /// Returns the order that a receipt concerns, with its new state.
     pub fn order_in(receipt: &Receipt) -> Option<(u64, OrderState)> {
-        events_in(MALL_MODULE, receipt).last().map(|Self::Order { order, state }| (order, state))
+        events_in(MALL_MODULE, receipt)
+            .last()
+            .map(|Self::Order { order, state }| (order, state))
     }
 }
 
@@ -332,7 +373,11 @@ pub(crate) enum Due {
     /// Deletes a part of the search index of protocol 3.
     DropIndex,
     /// Adds a closed order to the report of the provider with this member id.
-    Tally { provider: u32, order: u64, buyer: AccountId },
+    Tally {
+        provider: u32,
+        order: u64,
+        buyer: AccountId,
+    },
     /// Deletes a part of a provider's expired report.
     DropEdition(u128),
 }

@@ -74,24 +74,34 @@ impl Auction {
 
 /// Returns the target with its keyword as search spells it, or `None` if that is not one word.
 pub(super) fn normalised(target: &Target, protocol: u16) -> Option<Target> {
-    let Target::Keyword(text) = target else { return Some(Target::Banner) };
+    let Target::Keyword(text) = target else {
+        return Some(Target::Banner);
+    };
     let word = if protocol >= 4 {
         keyword(text)
     } else {
         <[String; 1]>::try_from(words(text)).ok().map(|[word]| word)
     };
-    word.filter(|_| is_text(text, MAX_CODE)).map(Target::Keyword)
+    word.filter(|_| is_text(text, MAX_CODE))
+        .map(Target::Keyword)
 }
 
 /// `target` must be [`normalised`].
 fn auction_key(target: &Target, from_ms: u64) -> u128 {
-    let term = if let Target::Keyword(word) = target { word_term(word) } else { term("banner", b"") };
+    let term = if let Target::Keyword(word) = target {
+        word_term(word)
+    } else {
+        term("banner", b"")
+    };
     u128::from(term) << 64 | u128::from(from_ms)
 }
 
 /// Two auctions of a target start at least ten seconds apart, so the seconds of the start tell them apart.
 fn bidding_key(member: u32, auction: u128) -> Position {
-    position(member, auction >> 64 << 32 | u128::from((auction as u64 / 1000) as u32))
+    position(
+        member,
+        auction >> 64 << 32 | u128::from((auction as u64 / 1000) as u32),
+    )
 }
 
 fn give_back(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
@@ -102,7 +112,10 @@ fn give_back(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
 
 /// Returns what is held of a bid that has left its auction.
 fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
-    context.delete(&BIDDING, &bidding_key(members::member(context, &bid.merchant)?.id, at));
+    context.delete(
+        &BIDDING,
+        &bidding_key(members::member(context, &bid.merchant)?.id, at),
+    );
     give_back(context, bid, auction.held(bid))
 }
 
@@ -136,28 +149,48 @@ pub(super) fn bid(
     let wmall = listed(context)?;
     let payer = context.sender;
     let account = shops::trading(context, merchant)?.merchant;
-    let target = normalised(target, context.protocol())
-        .ok_or_else(|| context.reject(Code::OutOfBounds, "a keyword is one word of at most 32 bytes"))?;
+    let target = normalised(target, context.protocol()).ok_or_else(|| {
+        context.reject(
+            Code::OutOfBounds,
+            "a keyword is one word of at most 32 bytes",
+        )
+    })?;
     let Some(id) = context.get(&CODES, &(account, code.clone())) else {
-        let reason =
-            format!("the shop has no product with the code {code:?}; a bid names a product, not a SKU");
+        let reason = format!(
+            "the shop has no product with the code {code:?}; a bid names a product, not a SKU"
+        );
         return Err(context.reject(Error::NotForSale.into(), reason));
     };
     let product = catalogue::product(context, id)?;
     ensure(!product.skus.is_empty(), Error::NotForSale)?;
     let (at, mut auction) = next_auction(context, target);
-    let own = auction.bids.iter().position(|bid| bid.merchant == account).map(|own| auction.bids.remove(own));
+    let own = auction
+        .bids
+        .iter()
+        .position(|bid| bid.merchant == account)
+        .map(|own| auction.bids.remove(own));
     let to_beat = own.or(auction.bids.get(usize::from(auction.places)).copied());
     let lowest = to_beat.map_or(auction.min_bid, |bid| bid.units.saturating_add(1));
     if units < lowest {
-        return Err(Error::LowBid { minimum: in_wmall(&lowest) }.into());
+        return Err(Error::LowBid {
+            minimum: in_wmall(&lowest),
+        }
+        .into());
     }
-    auction.bids.push(Bid { merchant: account, payer, product: product.id, units, price: 0 });
+    auction.bids.push(Bid {
+        merchant: account,
+        payer,
+        product: product.id,
+        units,
+        price: 0,
+    });
     // The sort is stable, so the earlier of two equal bids wins.
     auction.bids.sort_by_key(|bid| std::cmp::Reverse(bid.units));
-    let displaced =
-        (auction.bids.len() > usize::from(auction.places).saturating_add(1)).then(|| auction.bids.pop());
-    own.iter().chain(&displaced.flatten()).try_for_each(|bid| release(context, at, &auction, bid))?;
+    let displaced = (auction.bids.len() > usize::from(auction.places).saturating_add(1))
+        .then(|| auction.bids.pop());
+    own.iter()
+        .chain(&displaced.flatten())
+        .try_for_each(|bid| release(context, at, &auction, bid))?;
     let pot = context.pot(BIDS);
     pay(context, &payer, &pot, wmall, units)?;
     growth::book(context, [(account, Heading::BidsPlaced, units)])?;
@@ -168,13 +201,28 @@ pub(super) fn bid(
 
 /// Decides an auction at the start of its period, and removes it at the end.
 pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
-    let mut auction = context.get(&AD_AUCTIONS, &Position(at)).ok_or(Code::Malformed)?;
+    let mut auction = context
+        .get(&AD_AUCTIONS, &Position(at))
+        .ok_or(Code::Malformed)?;
     if auction.is_decided {
         context.delete(&AD_AUCTIONS, &Position(at));
-        return auction.bids.iter().try_for_each(|bid| release(context, at, &auction, bid));
+        return auction
+            .bids
+            .iter()
+            .try_for_each(|bid| release(context, at, &auction, bid));
     }
-    let prices = Vec::from_iter(auction.bids.iter().skip(1).map(|bid| bid.units).chain([auction.min_bid]));
-    for loser in auction.bids.split_off(auction.bids.len().min(auction.places.into())) {
+    let prices = Vec::from_iter(
+        auction
+            .bids
+            .iter()
+            .skip(1)
+            .map(|bid| bid.units)
+            .chain([auction.min_bid]),
+    );
+    for loser in auction
+        .bids
+        .split_off(auction.bids.len().min(auction.places.into()))
+    {
         release(context, at, &auction, &loser)?;
     }
     for (bid, price) in auction.bids.iter_mut().zip(prices) {
@@ -193,16 +241,25 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
 
 /// Returns the running and the open auction of a target, which must be [`normalised`].
 pub(super) fn of_target(state: Reader<'_>, target: &Target) -> Result<Vec<Auction>, StateError> {
-    page(state, &AD_AUCTIONS, auction_key(target, 0)..=auction_key(target, u64::MAX), PAGE)
+    page(
+        state,
+        &AD_AUCTIONS,
+        auction_key(target, 0)..=auction_key(target, u64::MAX),
+        PAGE,
+    )
 }
 
 /// Returns the winners that advertise on a target now, which must be [`normalised`].
 pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
-    let running = of_target(state, target)?.into_iter().rfind(|auction| auction.is_decided);
+    let running = of_target(state, target)?
+        .into_iter()
+        .rfind(|auction| auction.is_decided);
     Ok(running.map(|auction| auction.bids).unwrap_or_default())
 }
 
 pub(super) fn of_member(state: Reader<'_>, member: u32) -> Result<Vec<Auction>, StateError> {
     let all = page(state, &BIDDING, positions(member, 0), PAGE)?;
-    all.into_iter().filter_map(|at| state.get(&AD_AUCTIONS, &Position(at)).transpose()).collect()
+    all.into_iter()
+        .filter_map(|at| state.get(&AD_AUCTIONS, &Position(at)).transpose())
+        .collect()
 }

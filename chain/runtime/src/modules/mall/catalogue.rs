@@ -9,8 +9,8 @@ use super::rules::{
     MAX_ATTRIBUTES, MAX_CODE, MAX_IMAGES, MAX_LISTINGS, MAX_RETURN_DAYS, MAX_TITLE, MAX_VARIANTS,
 };
 use super::state::{
-    Attribute, CATALOGUES, CODES, Details, ITEMS, Item, LAST_PRODUCT, PRODUCTS, Product, Ratings, Stock,
-    listed,
+    Attribute, CATALOGUES, CODES, Details, ITEMS, Item, LAST_PRODUCT, PRODUCTS, Product, Ratings,
+    Stock, listed,
 };
 use super::words::{category_term, words};
 use super::{index, shops};
@@ -21,7 +21,10 @@ use crate::point::MAX_AMOUNT;
 const VARIANTS_RULE: &str = "a product has 1 to 32 variants, each with its own SKU";
 
 fn first_flaw<const N: usize>(rules: [(bool, &'static str); N]) -> Result<(), &'static str> {
-    rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, rule)| Err(rule))
+    rules
+        .into_iter()
+        .find(|(holds, _)| !holds)
+        .map_or(Ok(()), |(_, rule)| Err(rule))
 }
 
 impl Variant {
@@ -32,13 +35,17 @@ impl Variant {
     /// Returns the rule that it breaks.
     pub fn check(&self) -> Result<(), &'static str> {
         first_flaw([
-            (is_text(&self.sku, MAX_CODE), "a SKU has 1 to 32 bytes, on one line"),
+            (
+                is_text(&self.sku, MAX_CODE),
+                "a SKU has 1 to 32 bytes, on one line",
+            ),
             (
                 self.name.is_empty() || is_text(&self.name, MAX_CODE),
                 "a variant's name has at most 32 bytes, on one line",
             ),
             (
-                self.price.is_none_or(|price| (1..=MAX_AMOUNT).contains(&price)),
+                self.price
+                    .is_none_or(|price| (1..=MAX_AMOUNT).contains(&price)),
                 "a price is between 0.0001 and 100000000000 POINT",
             ),
             (self.limit != Some(0), "a limit per buyer is at least 1"),
@@ -53,15 +60,30 @@ impl Listing {
     ///
     /// Returns the rule that they break.
     pub fn check(&self) -> Result<(), &'static str> {
-        let Details { code, name, category, attributes, return_days, images, .. } = &self.details;
+        let Details {
+            code,
+            name,
+            category,
+            attributes,
+            return_days,
+            images,
+            ..
+        } = &self.details;
         let count = self.variants.len();
-        let is_attribute =
-            |Attribute { name, value }: &Attribute| is_text(name, MAX_CODE) && is_text(value, MAX_TITLE);
+        let is_attribute = |Attribute { name, value }: &Attribute| {
+            is_text(name, MAX_CODE) && is_text(value, MAX_TITLE)
+        };
         let skus = BTreeSet::from_iter(self.variants.iter().map(|variant| &variant.sku));
         self.variants.iter().try_for_each(Variant::check)?;
         first_flaw([
-            (is_text(code, MAX_CODE), "a product code has 1 to 32 bytes, on one line"),
-            (is_text(name, MAX_TITLE), "a product's name has 1 to 128 bytes, on one line"),
+            (
+                is_text(code, MAX_CODE),
+                "a product code has 1 to 32 bytes, on one line",
+            ),
+            (
+                is_text(name, MAX_TITLE),
+                "a product's name has 1 to 128 bytes, on one line",
+            ),
             (
                 is_text(category, MAX_CODE) && !words(category).is_empty(),
                 "a category has a word, and at most 32 bytes",
@@ -70,23 +92,45 @@ impl Listing {
                 attributes.len() <= MAX_ATTRIBUTES && attributes.iter().all(is_attribute),
                 "a product has at most 16 attributes, with names of 1 to 32 bytes and values of 1 to 128",
             ),
-            (*return_days <= MAX_RETURN_DAYS, "a return period is at most 365 days"),
+            (
+                *return_days <= MAX_RETURN_DAYS,
+                "a return period is at most 365 days",
+            ),
             (images.len() <= MAX_IMAGES, "a product has at most 4 images"),
-            ((1..=MAX_VARIANTS).contains(&count) && skus.len() == count, VARIANTS_RULE),
+            (
+                (1..=MAX_VARIANTS).contains(&count) && skus.len() == count,
+                VARIANTS_RULE,
+            ),
         ])
     }
 }
 
 pub(super) fn product(context: &Context<'_, '_>, id: u32) -> Outcome<Product> {
-    context.get(&PRODUCTS, &Position(id.into())).ok_or(Error::NotForSale.into())
+    context
+        .get(&PRODUCTS, &Position(id.into()))
+        .ok_or(Error::NotForSale.into())
 }
 
-fn new_product(context: &mut Context<'_, '_>, merchant: &Member, details: Details) -> Outcome<Product> {
-    let id = context.get(&LAST_PRODUCT, &()).unwrap_or(0).checked_add(1).ok_or(Code::Overflow)?;
+fn new_product(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    details: Details,
+) -> Outcome<Product> {
+    let id = context
+        .get(&LAST_PRODUCT, &())
+        .unwrap_or(0)
+        .checked_add(1)
+        .ok_or(Code::Overflow)?;
     context.put(&LAST_PRODUCT, &(), &id);
     context.put(&CODES, &(merchant.account, details.code.clone()), &id);
     context.put(&CATALOGUES, &position(merchant.id, id.into()), &id);
-    Ok(Product { id, merchant: merchant.account, details, skus: Vec::new(), ratings: Ratings::default() })
+    Ok(Product {
+        id,
+        merchant: merchant.account,
+        details,
+        skus: Vec::new(),
+        ratings: Ratings::default(),
+    })
 }
 
 fn list_one(
@@ -97,41 +141,88 @@ fn list_one(
 ) -> Outcome {
     let flaw = listing.check();
     let Listing { details, variants } = listing;
-    flaw.map_err(|rule| context.reject(Code::OutOfBounds, format!("product {:?}: {rule}", details.code)))?;
+    flaw.map_err(|rule| {
+        context.reject(
+            Code::OutOfBounds,
+            format!("product {:?}: {rule}", details.code),
+        )
+    })?;
     let category = category_term(&details.category);
     let return_days = details.return_days;
     let mut product = match context.get(&CODES, &(merchant.account, details.code.clone())) {
-        Some(id) => Product { details, ..product(context, id)? },
+        Some(id) => Product {
+            details,
+            ..product(context, id)?
+        },
         None => new_product(context, merchant, details)?,
     };
-    for sku in product.skus.iter().filter(|sku| variants.iter().all(|variant| variant.sku != **sku)) {
+    for sku in product
+        .skus
+        .iter()
+        .filter(|sku| variants.iter().all(|variant| variant.sku != **sku))
+    {
         let key = (merchant.account, sku.clone());
-        let item = Item { category, return_days, ..listed(context, &key)? };
+        let item = Item {
+            category,
+            return_days,
+            ..listed(context, &key)?
+        };
         context.put(&ITEMS, &key, &item);
     }
-    for Variant { sku, name, price, limit, stock: on_hand } in variants {
+    for Variant {
+        sku,
+        name,
+        price,
+        limit,
+        stock: on_hand,
+    } in variants
+    {
         let key = (merchant.account, sku);
         let known = context.get(&ITEMS, &key);
         match &known {
-            Some(Item { is_listed: true, product: other, .. }) if *other != product.id => {
+            Some(Item {
+                is_listed: true,
+                product: other,
+                ..
+            }) if *other != product.id => {
                 return Err(Error::SkuTaken { sku: key.1 }.into());
             }
-            Some(Item { is_listed: true, .. }) => {}
+            Some(Item {
+                is_listed: true, ..
+            }) => {}
             _ => product.skus.push(key.1.clone()),
         }
-        let Some(price) = price.or(known.as_ref().filter(|item| item.is_listed).map(|item| item.price))
+        let Some(price) = price.or(known
+            .as_ref()
+            .filter(|item| item.is_listed)
+            .map(|item| item.price))
         else {
             return Err(context
-                .reject(Code::OutOfBounds, format!("the new SKU {:?} needs a price", key.1))
+                .reject(
+                    Code::OutOfBounds,
+                    format!("the new SKU {:?} needs a price", key.1),
+                )
                 .into());
         };
         let mut stock = known.map_or(Stock::default(), |item| item.stock);
         if let Some(quantity) = on_hand {
-            count.lines.push(RecordedUnits { sku: key.1.clone(), quantity, before: stock.on_hand() });
+            count.lines.push(RecordedUnits {
+                sku: key.1.clone(),
+                quantity,
+                before: stock.on_hand(),
+            });
             stock.count(context, &key, quantity);
         }
-        let item =
-            Item { product: product.id, name, is_listed: true, price, limit, return_days, category, stock };
+        let item = Item {
+            product: product.id,
+            name,
+            is_listed: true,
+            price,
+            limit,
+            return_days,
+            category,
+            stock,
+        };
         context.put(&ITEMS, &key, &item);
     }
     require(context, product.skus.len() <= MAX_VARIANTS, VARIANTS_RULE)?;
@@ -139,20 +230,46 @@ fn list_one(
     Ok(())
 }
 
-pub(super) fn list(context: &mut Context<'_, '_>, merchant: &Member, products: Vec<Listing>) -> Outcome {
+pub(super) fn list(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    products: Vec<Listing>,
+) -> Outcome {
     shops::trading(context, merchant)?;
-    require(context, (1..=MAX_LISTINGS).contains(&products.len()), "an action lists 1 to 64 products")?;
+    require(
+        context,
+        (1..=MAX_LISTINGS).contains(&products.len()),
+        "an action lists 1 to 64 products",
+    )?;
     let mut count = StockRecord::new(context, "", Movement::Count, "");
-    products.into_iter().try_for_each(|listing| list_one(context, merchant, listing, &mut count))?;
-    count.lines.retain(|line| line.before != u64::from(line.quantity));
+    products
+        .into_iter()
+        .try_for_each(|listing| list_one(context, merchant, listing, &mut count))?;
+    count
+        .lines
+        .retain(|line| line.before != u64::from(line.quantity));
     count.save(context, merchant.id);
     Ok(())
 }
 
-pub(super) fn delist(context: &mut Context<'_, '_>, merchant: AccountId, skus: Vec<String>) -> Outcome {
-    require(context, (1..=MAX_LISTINGS).contains(&skus.len()), "an action delists 1 to 64 variants")?;
-    for key in BTreeSet::from_iter(skus).into_iter().map(|sku| (merchant, sku)) {
-        let item = Item { is_listed: false, ..listed(context, &key)? };
+pub(super) fn delist(
+    context: &mut Context<'_, '_>,
+    merchant: AccountId,
+    skus: Vec<String>,
+) -> Outcome {
+    require(
+        context,
+        (1..=MAX_LISTINGS).contains(&skus.len()),
+        "an action delists 1 to 64 variants",
+    )?;
+    for key in BTreeSet::from_iter(skus)
+        .into_iter()
+        .map(|sku| (merchant, sku))
+    {
+        let item = Item {
+            is_listed: false,
+            ..listed(context, &key)?
+        };
         let mut product = product(context, item.product)?;
         product.skus.retain(|sku| *sku != key.1);
         context.put(&ITEMS, &key, &item);

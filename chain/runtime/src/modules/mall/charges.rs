@@ -11,7 +11,9 @@ use crate::modules::prelude::*;
 pub const CHARGES: Table<Position, Charges> = Table::new(MALL_MODULE, "charges");
 
 /// What a buyer chooses besides the goods.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(default)]
 #[schemars(rename = "OrderChoices")]
 pub struct Choices {
@@ -22,7 +24,9 @@ pub struct Choices {
 }
 
 /// How an order reaches its buyer.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Fulfilment {
     /// The shop sends the goods.
@@ -35,7 +39,9 @@ pub enum Fulfilment {
 }
 
 /// The parts of an order's total, in units of POINT.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(rename = "OrderCharges")]
 #[non_exhaustive]
 pub struct Charges {
@@ -61,12 +67,17 @@ pub struct Charges {
 impl Charges {
     /// Returns the charges of an order from before protocol 4.
     pub fn plain(order: &Order) -> Self {
-        Self { goods: order.total, ..Self::default() }
+        Self {
+            goods: order.total,
+            ..Self::default()
+        }
     }
 
     /// Returns what the buyer pays.
     pub fn total(&self) -> u64 {
-        self.goods.saturating_sub(self.discount).saturating_add(self.delivery_fee)
+        self.goods
+            .saturating_sub(self.discount)
+            .saturating_add(self.delivery_fee)
     }
 
     /// Returns all that is refunded once goods with this price are returned. They bear their share of the discount, and
@@ -75,12 +86,17 @@ impl Charges {
         if returned >= self.goods {
             return self.total();
         }
-        portion(self.goods.saturating_sub(self.discount), returned, self.goods)
+        portion(
+            self.goods.saturating_sub(self.discount),
+            returned,
+            self.goods,
+        )
     }
 
     /// Returns the price of some `units` of each line after the discount. The parts sum to what the ledger moves for them.
     pub fn shares(&self, lines: &[Line], units: fn(&Line) -> u32) -> Vec<u64> {
-        let discounted = |value| portion(self.goods.saturating_sub(self.discount), value, self.goods);
+        let discounted =
+            |value| portion(self.goods.saturating_sub(self.discount), value, self.goods);
         let mut sum = 0u64;
         let share = |line: &Line| {
             let before = discounted(sum);
@@ -93,7 +109,10 @@ impl Charges {
     /// Returns the refund for the return that is pending on these lines.
     pub fn pending_refund(&self, lines: &[Line]) -> u64 {
         let value = |units: fn(&Line) -> u32| {
-            lines.iter().map(|line| line.value(units(line))).fold(0, u64::saturating_add)
+            lines
+                .iter()
+                .map(|line| line.value(units(line)))
+                .fold(0, u64::saturating_add)
         };
         let before = value(|line| line.returned);
         self.refund_for(before.saturating_add(value(|line| line.returning)))
@@ -117,13 +136,18 @@ impl Basket {
         lines: impl IntoIterator<Item = (String, u32)>,
         choices: Choices,
     ) -> Read<Self> {
-        let shop = state.entry(&MEMBERS, &merchant)?.map_or(0, |member| member.id);
+        let shop = state
+            .entry(&MEMBERS, &merchant)?
+            .map_or(0, |member| member.id);
         let line = |(sku, quantity): (String, u32)| {
             Ok((sku.clone(), quantity, Pricing::of(state, &(merchant, sku))?))
         };
         Ok(Self {
             lines: lines.into_iter().map(line).collect::<Read<_>>()?,
-            methods: state.entry(&POLICIES, &merchant)?.unwrap_or_default().methods,
+            methods: state
+                .entry(&POLICIES, &merchant)?
+                .unwrap_or_default()
+                .methods,
             coupon: promotions::find(state, shop, &choices.coupon)?,
             choices,
         })
@@ -135,7 +159,10 @@ impl Basket {
         let mut all = Vec::new();
         for (sku, quantity, pricing) in &self.lines {
             let pricing = pricing.ok_or_else(|| not_for_sale(sku))?;
-            let value = pricing.price_at(at_ms).checked_mul((*quantity).into()).ok_or(Code::Overflow)?;
+            let value = pricing
+                .price_at(at_ms)
+                .checked_mul((*quantity).into())
+                .ok_or(Code::Overflow)?;
             charges.goods = add(charges.goods, value)?;
             all.push(pricing);
         }
@@ -145,13 +172,25 @@ impl Basket {
             charges.coupon = issued.coupon.code;
         }
         let name = self.choices.method;
-        match self.methods.into_iter().find(|method| name.is_empty() || method.name == name) {
+        match self
+            .methods
+            .into_iter()
+            .find(|method| name.is_empty() || method.name == name)
+        {
             None if !name.is_empty() => return Err(Error::UnknownMethod { name }.into()),
-            _ if all.iter().all(|pricing| pricing.is_service) => charges.fulfilment = Fulfilment::Service,
+            _ if all.iter().all(|pricing| pricing.is_service) => {
+                charges.fulfilment = Fulfilment::Service
+            }
             Some(method) => {
-                let is_free = method.free_from.is_some_and(|least| charges.total() >= least);
+                let is_free = method
+                    .free_from
+                    .is_some_and(|least| charges.total() >= least);
                 charges.delivery_fee = if is_free { 0 } else { method.fee };
-                charges.fulfilment = if method.is_pickup { Fulfilment::Pickup } else { Fulfilment::Shipping };
+                charges.fulfilment = if method.is_pickup {
+                    Fulfilment::Pickup
+                } else {
+                    Fulfilment::Shipping
+                };
                 charges.method = method.name;
                 charges.location = method.location;
             }

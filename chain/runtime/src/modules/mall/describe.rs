@@ -15,7 +15,11 @@ fn first_few(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
 }
 
 fn goods(lines: &[Units]) -> Part {
-    first_few(lines.iter().map(|Units { sku, quantity }| message!("{quantity} × {sku}", quantity, sku)))
+    first_few(
+        lines
+            .iter()
+            .map(|Units { sku, quantity }| message!("{quantity} × {sku}", quantity, sku)),
+    )
 }
 
 fn describe_step(order: u64, step: &Step) -> Description {
@@ -29,13 +33,22 @@ fn describe_step(order: u64, step: &Step) -> Description {
             say!("[Return|Returned] all goods of order {order}", order)
         }
         Step::Return { lines, .. } => {
-            say!("[Return|Returned] {goods} of order {order}", goods = goods(lines), order)
+            say!(
+                "[Return|Returned] {goods} of order {order}",
+                goods = goods(lines),
+                order
+            )
         }
         Step::Refund { .. } => {
-            say!("[Refund|Refunded] the returned or disputed goods of order {order}", order)
+            say!(
+                "[Refund|Refunded] the returned or disputed goods of order {order}",
+                order
+            )
         }
         Step::Dispute { .. } => say!("[Dispute|Disputed] order {order}", order),
-        Step::Rule { refund, penalty, .. } => say!(
+        Step::Rule {
+            refund, penalty, ..
+        } => say!(
             "[Close|Closed] order {order} with a refund of {refund} and a penalty of {penalty}",
             order,
             refund = in_point(refund),
@@ -43,7 +56,12 @@ fn describe_step(order: u64, step: &Step) -> Description {
         ),
         Step::Close => say!("[Release|Released] the payment of order {order}", order),
         Step::Rate { sku, stars } => {
-            say!("[Give|Gave] {stars} of 5 stars to {sku} of order {order}", stars, sku, order)
+            say!(
+                "[Give|Gave] {stars} of 5 stars to {sku} of order {order}",
+                stars,
+                sku,
+                order
+            )
         }
         Step::RefundAll { .. } => say!("[Refund|Refunded] all of order {order}", order),
         Step::WithdrawReturn => say!("[Withdraw|Withdrew] the return of order {order}", order),
@@ -51,11 +69,22 @@ fn describe_step(order: u64, step: &Step) -> Description {
 }
 
 fn describe_purchase(purchase: &Purchase) -> Description {
-    let convert = |Conversion { merchant, units, limit }: &Conversion| {
+    let convert = |Conversion {
+                       merchant,
+                       units,
+                       limit,
+                   }: &Conversion| {
         let amount = points_of(merchant, units);
-        message!("converting {amount} to at least {limit}", amount, limit = in_point(limit)).into()
+        message!(
+            "converting {amount} to at least {limit}",
+            amount,
+            limit = in_point(limit)
+        )
+        .into()
     };
-    let price = [in_point(&purchase.max_total)].into_iter().chain(purchase.convert.iter().map(convert));
+    let price = [in_point(&purchase.max_total)]
+        .into_iter()
+        .chain(purchase.convert.iter().map(convert));
     say!(
         "[Order|Ordered] {goods} from {shop} for at most {price}",
         goods = goods(&purchase.lines),
@@ -66,7 +95,11 @@ fn describe_purchase(purchase: &Purchase) -> Description {
 }
 
 fn place(location: &String) -> Part {
-    if location.is_empty() { message!("the main stock").into() } else { location.into() }
+    if location.is_empty() {
+        message!("the main stock").into()
+    } else {
+        location.into()
+    }
 }
 
 fn describe_movement(location: Part, movement: &Movement, goods: Part) -> Description {
@@ -75,7 +108,12 @@ fn describe_movement(location: Part, movement: &Movement, goods: Part) -> Descri
         Movement::Count => say!("[Count|Counted] {goods} in {location}", goods, location),
         Movement::WriteOff => say!("[Write|Wrote] off {goods} in {location}", goods, location),
         Movement::MoveTo(to) => {
-            say!("[Move|Moved] {goods} from {location} to {to}", goods, location, to = place(to))
+            say!(
+                "[Move|Moved] {goods} from {location} to {to}",
+                goods,
+                location,
+                to = place(to)
+            )
         }
     }
 }
@@ -87,13 +125,15 @@ fn describe_policy(policy: &Policy) -> Description {
     let mut description = say!("Set the shop's policy");
     description.notes.extend(
         [
-            (!policy.methods.is_empty()).then(|| ("delivery", Part::list(policy.methods.iter().map(method)))),
+            (!policy.methods.is_empty())
+                .then(|| ("delivery", Part::list(policy.methods.iter().map(method)))),
             (!policy.locations.is_empty()).then(|| ("locations", Part::list(&policy.locations))),
             policy
                 .verification
                 .as_ref()
                 .map(|Verification { purpose, .. }| ("verification", Part::from(&purpose.name))),
-            (policy.second_level_bps > 0).then_some(("second_level", Part::Share(policy.second_level_bps))),
+            (policy.second_level_bps > 0)
+                .then_some(("second_level", Part::Share(policy.second_level_bps))),
         ]
         .into_iter()
         .flatten(),
@@ -102,11 +142,20 @@ fn describe_policy(policy: &Policy) -> Description {
 }
 
 fn start(from_ms: u64) -> Part {
-    if from_ms == 0 { message!("now").into() } else { Part::Time(from_ms) }
+    if from_ms == 0 {
+        message!("now").into()
+    } else {
+        Part::Time(from_ms)
+    }
 }
 
 fn markdown(Markdown { sku, sale }: &Markdown) -> Message {
-    let Some(SalePrice { price, from_ms, until_ms }) = *sale else {
+    let Some(SalePrice {
+        price,
+        from_ms,
+        until_ms,
+    }) = *sale
+    else {
         return message!("{sku} to its list price", sku);
     };
     message!(
@@ -143,7 +192,10 @@ impl Action for Act {
         match self {
             Self::Open(terms) => say!("[Open|Opened] the shop")
                 .note("referral", Part::Share(terms.referral_bps))
-                .note("earn", message!("{units} units of points per POINT", units = terms.earn))
+                .note(
+                    "earn",
+                    message!("{units} units of points per POINT", units = terms.earn),
+                )
                 .note("addresses", &terms.address_bucket),
             Self::Close => say!("[Close|Closed] the shop"),
             Self::Unstake => say!("[Withdraw|Withdrew] the shop's stake"),
@@ -153,53 +205,97 @@ impl Action for Act {
             }
             .note("shop", merchant),
             Self::Delist { merchant, skus } => {
-                say!("[Delist|Delisted] {skus}", skus = first_few(skus.iter())).note("shop", merchant)
+                say!("[Delist|Delisted] {skus}", skus = first_few(skus.iter()))
+                    .note("shop", merchant)
             }
-            Self::Stock { merchant, sku, change, reference } => match change {
-                StockChange::Add(units) => say!("[Add|Added] {units} × {sku} to the stock", units, sku),
+            Self::Stock {
+                merchant,
+                sku,
+                change,
+                reference,
+            } => match change {
+                StockChange::Add(units) => {
+                    say!("[Add|Added] {units} × {sku} to the stock", units, sku)
+                }
                 StockChange::Remove(units) => say!("[Write|Wrote] off {units} × {sku}", units, sku),
                 StockChange::Set(units) => say!("Set the stock of {sku} to {units}", sku, units),
             }
             .note("shop", merchant)
             .reference(reference),
             Self::Place(purchase) => describe_purchase(purchase),
-            Self::Checkout { purchase, choices } => {
-                describe_purchase(purchase).note("delivery", &choices.method).note("coupon", &choices.coupon)
-            }
+            Self::Checkout { purchase, choices } => describe_purchase(purchase)
+                .note("delivery", &choices.method)
+                .note("coupon", &choices.coupon),
             Self::SetPolicy { merchant, policy } => describe_policy(policy).note("shop", merchant),
-            Self::SetSales { merchant, markdowns } => {
-                say!("Set the prices of {skus}", skus = first_few(markdowns.iter().map(markdown)))
-                    .note("shop", merchant)
-            }
-            Self::SetServices { merchant, skus, is_service } => match is_service {
-                true => say!("[Mark|Marked] {skus} as services", skus = first_few(skus.iter())),
-                false => say!("[Mark|Marked] {skus} as goods", skus = first_few(skus.iter())),
+            Self::SetSales {
+                merchant,
+                markdowns,
+            } => say!(
+                "Set the prices of {skus}",
+                skus = first_few(markdowns.iter().map(markdown))
+            )
+            .note("shop", merchant),
+            Self::SetServices {
+                merchant,
+                skus,
+                is_service,
+            } => match is_service {
+                true => say!(
+                    "[Mark|Marked] {skus} as services",
+                    skus = first_few(skus.iter())
+                ),
+                false => say!(
+                    "[Mark|Marked] {skus} as goods",
+                    skus = first_few(skus.iter())
+                ),
             }
             .note("shop", merchant),
             Self::SetCoupon { merchant, coupon } => describe_coupon(coupon).note("shop", merchant),
             Self::EndCoupon { merchant, code } => {
                 say!("[End|Ended] the coupon {code}", code).note("shop", merchant)
             }
-            Self::Inventory { merchant, location, movement, lines, reference } => {
-                describe_movement(place(location), movement, goods(lines))
-                    .note("shop", merchant)
-                    .reference(reference)
-            }
-            Self::Block { merchant, buyer, is_blocked } => match is_blocked {
+            Self::Inventory {
+                merchant,
+                location,
+                movement,
+                lines,
+                reference,
+            } => describe_movement(place(location), movement, goods(lines))
+                .note("shop", merchant)
+                .reference(reference),
+            Self::Block {
+                merchant,
+                buyer,
+                is_blocked,
+            } => match is_blocked {
                 true => say!("[Block|Blocked] the orders of {buyer}", buyer),
                 false => say!("[Unblock|Unblocked] the orders of {buyer}", buyer),
             }
             .note("shop", merchant),
             Self::OfferReports(prices) => {
-                let prices =
-                    Part::list([prices.market, prices.category, prices.product].iter().map(in_point));
-                say!("[Offer|Offered] reports by market, category and product for {prices}", prices)
+                let prices = Part::list(
+                    [prices.market, prices.category, prices.product]
+                        .iter()
+                        .map(in_point),
+                );
+                say!(
+                    "[Offer|Offered] reports by market, category and product for {prices}",
+                    prices
+                )
             }
-            Self::ShareSales { provider: Some(provider) } => {
+            Self::ShareSales {
+                provider: Some(provider),
+            } => {
                 say!("[Share|Shared] the shop's sales with {provider}", provider)
             }
             Self::ShareSales { provider: None } => say!("[Stop|Stopped] sharing the shop's sales"),
-            Self::BuyProviderReport { member, provider, detail, limit, .. } => say!(
+            Self::BuyProviderReport {
+                member,
+                provider,
+                detail,
+                limit,
+                ..
+            } => say!(
                 "[Buy|Bought] a report by {detail} from {provider} for at most {limit}",
                 detail = Part::term(detail),
                 provider,
@@ -207,7 +303,12 @@ impl Action for Act {
             )
             .note("account", member),
             Self::Update { order, step } => describe_step(*order, step),
-            Self::Bid { merchant, target, product, units } => {
+            Self::Bid {
+                merchant,
+                target,
+                product,
+                units,
+            } => {
                 let place = match target {
                     Target::Banner => message!("a banner"),
                     Target::Keyword(word) => message!("the keyword {word}", word),
@@ -220,10 +321,13 @@ impl Action for Act {
                 )
                 .note("shop", merchant)
             }
-            Self::BuyReport { merchant, limit, .. } => {
-                say!("[Buy|Bought] a market report for at most {limit}", limit = in_point(limit))
-                    .note("shop", merchant)
-            }
+            Self::BuyReport {
+                merchant, limit, ..
+            } => say!(
+                "[Buy|Bought] a market report for at most {limit}",
+                limit = in_point(limit)
+            )
+            .note("shop", merchant),
         }
     }
 
@@ -245,13 +349,17 @@ impl Action for Act {
             | Self::EndCoupon { merchant, .. }
             | Self::Inventory { merchant, .. }
             | Self::Block { merchant, .. }
-            | Self::BuyProviderReport { member: merchant, .. }
+            | Self::BuyProviderReport {
+                member: merchant, ..
+            }
             | Self::BuyReport { merchant, .. } => vec![merchant],
             Self::Place(purchase) | Self::Checkout { purchase, .. } => vec![purchase.merchant],
             Self::ShareSales { provider } => provider.into_iter().collect(),
-            Self::Open(_) | Self::Close | Self::Unstake | Self::Update { .. } | Self::OfferReports(_) => {
-                Vec::new()
-            }
+            Self::Open(_)
+            | Self::Close
+            | Self::Unstake
+            | Self::Update { .. }
+            | Self::OfferReports(_) => Vec::new(),
         }
     }
 
@@ -260,9 +368,11 @@ impl Action for Act {
     fn outgoing(&self, _: AssetId) -> u64 {
         match self {
             Self::Open(_) => u64::MAX,
-            Self::Place(purchase) | Self::Checkout { purchase, .. } => {
-                purchase.convert.iter().map(|sale| sale.units).fold(purchase.max_total, u64::saturating_add)
-            }
+            Self::Place(purchase) | Self::Checkout { purchase, .. } => purchase
+                .convert
+                .iter()
+                .map(|sale| sale.units)
+                .fold(purchase.max_total, u64::saturating_add),
             Self::Bid { units, .. }
             | Self::BuyReport { limit: units, .. }
             | Self::BuyProviderReport { limit: units, .. } => *units,
@@ -272,13 +382,18 @@ impl Action for Act {
 
     fn visibility(&self) -> Option<Visibility> {
         // A step that closes an order also pays its referrer, who must not learn the buyer.
-        matches!(self, Self::Update { .. })
-            .then_some(Visibility { audience: Audience::Auditors, is_batch: true })
+        matches!(self, Self::Update { .. }).then_some(Visibility {
+            audience: Audience::Auditors,
+            is_batch: true,
+        })
     }
 
     fn since(&self) -> u16 {
         match self {
-            Self::Update { step: Step::RefundAll { .. } | Step::WithdrawReturn, .. } => 4,
+            Self::Update {
+                step: Step::RefundAll { .. } | Step::WithdrawReturn,
+                ..
+            } => 4,
             Self::Open(_)
             | Self::Close
             | Self::Unstake

@@ -8,8 +8,8 @@ use super::charges::Charges;
 use super::error::Error;
 use super::inventory::Bin;
 use super::order::{
-    BOUGHT, Change, DISPUTED, HANDLING, Handling, LINES, Line, OPEN, ORDERS, Order, OrderState, Payout,
-    SALES, of_sale, of_shop,
+    BOUGHT, Change, DISPUTED, HANDLING, Handling, LINES, Line, OPEN, ORDERS, Order, OrderState,
+    Payout, SALES, of_sale, of_shop,
 };
 use super::state::{ITEMS, Stock};
 use super::{promotions, providers, reports, trust};
@@ -35,7 +35,10 @@ pub(super) struct Escrow<'c, 'a, 'b> {
 
 /// Moves units between two of a stock's counts.
 pub(super) fn shift(from: &mut u64, to: &mut u64, units: u32) {
-    (*from, *to) = (from.saturating_sub(units.into()), to.saturating_add(units.into()));
+    (*from, *to) = (
+        from.saturating_sub(units.into()),
+        to.saturating_add(units.into()),
+    );
 }
 
 impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
@@ -47,7 +50,11 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         let at = Position(id.into());
         let order = context.get(&ORDERS, &at);
         // The lines can be large, so from protocol 4 on they are read only after the authorisation.
-        let early = if context.protocol() < 4 { context.get(&LINES, &at) } else { None };
+        let early = if context.protocol() < 4 {
+            context.get(&LINES, &at)
+        } else {
+            None
+        };
         let order = order.ok_or(Error::UnknownOrder)?;
         let merchant = members::member(context, &order.merchant)?;
         let mut charges = Charges::plain(&order);
@@ -56,9 +63,18 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             charges = trust::adopt(context, merchant.id, &order);
             handling = context.get(&HANDLING, &at).unwrap_or_default();
         }
-        let mut this = Self { merchant, context, order, lines: Vec::new(), charges, handling };
+        let mut this = Self {
+            merchant,
+            context,
+            order,
+            lines: Vec::new(),
+            charges,
+            handling,
+        };
         authorize(&mut this)?;
-        this.lines = early.or_else(|| this.context.get(&LINES, &at)).unwrap_or_default();
+        this.lines = early
+            .or_else(|| this.context.get(&LINES, &at))
+            .unwrap_or_default();
         Ok(this)
     }
 
@@ -74,7 +90,12 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Enters a state, and replaces the deadline. Without one, the order is finished.
     fn enter(&mut self, state: OrderState, deadline_ms: Option<u64>, note: String) {
-        let Self { context, order, merchant, .. } = self;
+        let Self {
+            context,
+            order,
+            merchant,
+            ..
+        } = self;
         let at = Position(order.id.into());
         if order.deadline_ms.is_some() {
             context.cancel(Position(order.timer));
@@ -87,7 +108,9 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         }
         match deadline_ms {
             Some(at_ms) => {
-                order.timer = context.schedule_cancellable(Time(at_ms), encode(&Due::Order(order.id))).0
+                order.timer = context
+                    .schedule_cancellable(Time(at_ms), encode(&Due::Order(order.id)))
+                    .0
             }
             None => {
                 context.delete(&OPEN, &of_shop(merchant.id, order.id));
@@ -95,11 +118,22 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             }
         }
         (order.state, order.deadline_ms) = (state, deadline_ms);
-        order.history.push(Change { state, at_ms: context.time.0, note });
+        order.history.push(Change {
+            state,
+            at_ms: context.time.0,
+            note,
+        });
         if deadline_ms.is_none() && context.protocol() >= 4 {
             trust::finished(context, merchant.id, order);
         }
-        emit(context, NAME, &Event::Order { order: order.id, state });
+        emit(
+            context,
+            NAME,
+            &Event::Order {
+                order: order.id,
+                state,
+            },
+        );
     }
 
     /// Enters an open state whose length is a parameter.
@@ -109,16 +143,35 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Enters the state in which the order waits for the last return period to end.
     pub(super) fn receive(&mut self) {
-        let days = self.lines.iter().filter(|line| line.kept() > 0).map(|line| line.return_days).max();
-        let deadline_ms = self.order.period_end_ms(days.unwrap_or(0), self.context.time.0);
+        let days = self
+            .lines
+            .iter()
+            .filter(|line| line.kept() > 0)
+            .map(|line| line.return_days)
+            .max();
+        let deadline_ms = self
+            .order
+            .period_end_ms(days.unwrap_or(0), self.context.time.0);
         self.enter(OrderState::Received, Some(deadline_ms), String::new());
     }
 
     /// Changes the stock of each line for which `units` is not 0.
-    pub(super) fn move_stock(&mut self, units: fn(&Line) -> u32, change: fn(&mut Stock, u32)) -> Outcome {
-        for (at, line) in self.lines.iter().enumerate().filter(|(_, line)| units(line) > 0) {
+    pub(super) fn move_stock(
+        &mut self,
+        units: fn(&Line) -> u32,
+        change: fn(&mut Stock, u32),
+    ) -> Outcome {
+        for (at, line) in self
+            .lines
+            .iter()
+            .enumerate()
+            .filter(|(_, line)| units(line) > 0)
+        {
             let variant = &(self.order.merchant, line.sku.clone());
-            let bin = Bin { variant, location: self.handling.location(at, &self.charges.location) };
+            let bin = Bin {
+                variant,
+                location: self.handling.location(at, &self.charges.location),
+            };
             if let Some(item) = self.context.get(&ITEMS, variant) {
                 let mut stock = bin.get(self.context, &item)?;
                 change(&mut stock, units(line));
@@ -131,8 +184,11 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Pays from the escrow to the buyer.
     pub(super) fn refund(&mut self, units: u64) -> Outcome {
-        let refunded =
-            self.order.refunded.checked_add(units).filter(|refunded| *refunded <= self.order.total);
+        let refunded = self
+            .order
+            .refunded
+            .checked_add(units)
+            .filter(|refunded| *refunded <= self.order.total);
         self.order.refunded = refunded.ok_or(Code::OutOfBounds)?;
         let escrow = self.context.pot(ESCROW);
         let point = point(self.context)?;
@@ -141,9 +197,18 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Stops counting some `units` of each line towards the buyer's limits.
     fn release_limits(&mut self, units: fn(&Line) -> u32) {
-        for line in self.lines.iter().filter(|line| line.is_limited && units(line) > 0) {
+        for line in self
+            .lines
+            .iter()
+            .filter(|line| line.is_limited && units(line) > 0)
+        {
             let key = (self.order.merchant, line.sku.clone(), self.person());
-            match self.context.get(&BOUGHT, &key).unwrap_or(0).saturating_sub(units(line)) {
+            match self
+                .context
+                .get(&BOUGHT, &key)
+                .unwrap_or(0)
+                .saturating_sub(units(line))
+            {
                 0 => self.context.delete(&BOUGHT, &key),
                 left => self.context.put(&BOUGHT, &key, &left),
             }
@@ -158,7 +223,13 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         )?;
         self.release_limits(|line| line.quantity);
         let person = self.person();
-        promotions::count_use(self.context, self.merchant.id, &self.charges.coupon, person, -1)?;
+        promotions::count_use(
+            self.context,
+            self.merchant.id,
+            &self.charges.coupon,
+            person,
+            -1,
+        )?;
         self.refund(self.order.total)?;
         self.enter(state, None, note);
         Ok(())
@@ -169,7 +240,9 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         self.release_limits(|line| line.returning);
         self.refund(self.charges.pending_refund(&self.lines))?;
         for line in &mut self.lines {
-            line.returned = line.returned.saturating_add(std::mem::take(&mut line.returning));
+            line.returned = line
+                .returned
+                .saturating_add(std::mem::take(&mut line.returning));
         }
         Ok(())
     }
@@ -177,10 +250,17 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     /// Awards the points for `paid` units of POINT, and returns their units. A merchant that may not create points
     /// now awards none.
     fn award(&mut self, paid: u64) -> Outcome<u64> {
-        let Self { context, order, merchant, .. } = self;
-        let units =
-            u64::try_from(u128::from(paid).saturating_mul(order.earn.into()) / ONE_POINT).unwrap_or(0);
-        let asset = program(context, &order.merchant).ok().and_then(|program| context.asset(program.asset));
+        let Self {
+            context,
+            order,
+            merchant,
+            ..
+        } = self;
+        let units = u64::try_from(u128::from(paid).saturating_mul(order.earn.into()) / ONE_POINT)
+            .unwrap_or(0);
+        let asset = program(context, &order.merchant)
+            .ok()
+            .and_then(|program| context.asset(program.asset));
         let fits = asset.is_some_and(|asset| asset.supply.checked_add(units).is_some());
         if units == 0 || !fits || check_standing(context, merchant).is_err() {
             return Ok(0);
@@ -192,7 +272,14 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     pub(super) fn close(&mut self, note: String) -> Outcome {
         self.lines.iter_mut().for_each(|line| line.returning = 0);
         let kept = self.order.kept();
-        let Order { id, merchant, referrer, total, refunded, .. } = self.order.clone();
+        let Order {
+            id,
+            merchant,
+            referrer,
+            total,
+            refunded,
+            ..
+        } = self.order.clone();
         let of_goods = kept.saturating_sub(self.charges.delivery_fee);
         let fee = portion(kept, self.order.fee_bps.into(), BPS);
         let commission = portion(of_goods, self.order.referral_bps.into(), BPS);
@@ -202,17 +289,40 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         pay(self.context, &escrow, &merchant, point, proceeds)?;
         let (second, bps) = self.handling.second_level.unwrap_or((merchant, 0));
         let of_second = portion(commission, bps.into(), BPS);
-        for (to, units) in
-            [(referrer.unwrap_or(merchant), commission.saturating_sub(of_second)), (second, of_second)]
-        {
+        for (to, units) in [
+            (
+                referrer.unwrap_or(merchant),
+                commission.saturating_sub(of_second),
+            ),
+            (second, of_second),
+        ] {
             pay(self.context, &escrow, &to, point, units)?;
             growth::book(self.context, [(to, Heading::Commissions, units)])?;
         }
         pay_income(self.context, &escrow, Some(merchant), fee)?;
         growth::count_fee(self.context, merchant, Some(self.order.buyer), fee)?;
-        self.order.payout = Some(Payout { proceeds, fee, commission, points: self.award(of_goods)? });
-        record_sale(self.context, Sale { merchant, total, refunded, fee, commission, proceeds })?;
-        self.context.put(&SALES, &of_sale(self.merchant.id, self.context.time.0, id), &id);
+        self.order.payout = Some(Payout {
+            proceeds,
+            fee,
+            commission,
+            points: self.award(of_goods)?,
+        });
+        record_sale(
+            self.context,
+            Sale {
+                merchant,
+                total,
+                refunded,
+                fee,
+                commission,
+                proceeds,
+            },
+        )?;
+        self.context.put(
+            &SALES,
+            &of_sale(self.merchant.id, self.context.time.0, id),
+            &id,
+        );
         if kept > 0 {
             reports::count(self.context, &self.order.buyer, &self.lines, &self.charges);
             if self.context.protocol() >= 4 {
@@ -220,7 +330,15 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             }
         }
         let is_returned = self.lines.iter().all(|line| line.kept() == 0);
-        self.enter(if is_returned { OrderState::Returned } else { OrderState::Closed }, None, note);
+        self.enter(
+            if is_returned {
+                OrderState::Returned
+            } else {
+                OrderState::Closed
+            },
+            None,
+            note,
+        );
         Ok(())
     }
 }

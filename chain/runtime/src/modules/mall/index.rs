@@ -58,17 +58,31 @@ fn keys(product: &Product) -> BTreeSet<u128> {
             terms.insert(word_term(&word));
         }
     }
-    terms.extend([category_term(&details.category), shop_term(Some(&product.merchant)), shop_term(None)]);
-    terms.into_iter().map(|term| key(term, rank(product))).collect()
+    terms.extend([
+        category_term(&details.category),
+        shop_term(Some(&product.merchant)),
+        shop_term(None),
+    ]);
+    terms
+        .into_iter()
+        .map(|term| key(term, rank(product)))
+        .collect()
 }
 
 fn count(context: &mut Context<'_, '_>, name: &str, change: i32) {
     let term = category_term(name);
     let at = Position(term.into());
     let by_size = |products: u32| Position(key((!products).into(), term));
-    let known = context.get(&CATEGORIES, &at).filter(|known| known.products > 0);
-    known.iter().for_each(|known| context.delete(&BY_SIZE, &by_size(known.products)));
-    let Category { name, products } = known.unwrap_or(Category { name: name.into(), products: 0 });
+    let known = context
+        .get(&CATEGORIES, &at)
+        .filter(|known| known.products > 0);
+    known
+        .iter()
+        .for_each(|known| context.delete(&BY_SIZE, &by_size(known.products)));
+    let Category { name, products } = known.unwrap_or(Category {
+        name: name.into(),
+        products: 0,
+    });
     let products = products.saturating_add_signed(change);
     if products > 0 {
         context.put(&BY_SIZE, &by_size(products), &term);
@@ -80,11 +94,18 @@ fn count(context: &mut Context<'_, '_>, name: &str, change: i32) {
 pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
     let at = Position(product.id.into());
     let before = context.get(&PRODUCTS, &at);
-    let listed = [before.as_ref(), Some(product)].map(|product| product.filter(|one| !one.skus.is_empty()));
-    let [old, new] =
-        listed.map(|product| product.filter(|_| context.protocol() < 4).map(keys).unwrap_or_default());
-    old.difference(&new).for_each(|key| context.delete(&INDEX, &Position(*key)));
-    new.difference(&old).for_each(|key| context.put(&INDEX, &Position(*key), &()));
+    let listed =
+        [before.as_ref(), Some(product)].map(|product| product.filter(|one| !one.skus.is_empty()));
+    let [old, new] = listed.map(|product| {
+        product
+            .filter(|_| context.protocol() < 4)
+            .map(keys)
+            .unwrap_or_default()
+    });
+    old.difference(&new)
+        .for_each(|key| context.delete(&INDEX, &Position(*key)));
+    new.difference(&old)
+        .for_each(|key| context.put(&INDEX, &Position(*key), &()));
     for (product, change) in listed.into_iter().zip([-1, 1]) {
         product.inspect(|product| count(context, &product.details.category, change));
     }
@@ -104,6 +125,15 @@ pub(super) fn is_consistent(state: Reader<'_>, products: &[Product]) -> Result<b
     if state.protocol()?.0 >= 4 {
         return Ok(true);
     }
-    let expected = BTreeSet::from_iter(products.iter().filter(|one| !one.skus.is_empty()).flat_map(keys));
-    Ok(state.scan(&INDEX, 0..=u128::MAX, usize::MAX)?.into_iter().map(|(key, ())| key.0).eq(expected))
+    let expected = BTreeSet::from_iter(
+        products
+            .iter()
+            .filter(|one| !one.skus.is_empty())
+            .flat_map(keys),
+    );
+    Ok(state
+        .scan(&INDEX, 0..=u128::MAX, usize::MAX)?
+        .into_iter()
+        .map(|(key, ())| key.0)
+        .eq(expected))
 }

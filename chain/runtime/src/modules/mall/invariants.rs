@@ -14,57 +14,115 @@ use crate::point::POINT;
 use crate::wmall::{BIDS, ESCROW, STAKES, WMALL};
 
 fn is_settled(order: &Order) -> bool {
-    let paid = order.payout.map_or(0, |payout| sum([payout.proceeds, payout.fee, payout.commission]));
-    order.refunded <= order.total && (order.deadline_ms.is_some() || paid == u128::from(order.kept()))
+    let paid = order.payout.map_or(0, |payout| {
+        sum([payout.proceeds, payout.fee, payout.commission])
+    });
+    order.refunded <= order.total
+        && (order.deadline_ms.is_some() || paid == u128::from(order.kept()))
 }
 
 pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
     let orders = all(state, &ORDERS)?;
     let products = all(state, &PRODUCTS)?;
-    let listed =
-        products.iter().flat_map(|product| product.skus.iter().map(|sku| (product.merchant, sku.clone())));
+    let listed = products.iter().flat_map(|product| {
+        product
+            .skus
+            .iter()
+            .map(|sku| (product.merchant, sku.clone()))
+    });
     let mut reserved = BTreeMap::from_iter(listed.map(|key| ((key, String::new()), 0u64)));
     for order in orders.iter().filter(|order| order.awaits_shipping()) {
         let at = Position(order.id.into());
-        let charges = state.get(&CHARGES, &at)?.unwrap_or_else(|| Charges::plain(order));
+        let charges = state
+            .get(&CHARGES, &at)?
+            .unwrap_or_else(|| Charges::plain(order));
         let handling = state.get(&HANDLING, &at)?.unwrap_or_default();
         if charges.total() != order.total {
-            return Ok(Some(format!("the charges of order {} differ from its total", order.id)));
+            return Ok(Some(format!(
+                "the charges of order {} differ from its total",
+                order.id
+            )));
         }
-        for (index, line) in state.get(&LINES, &at)?.unwrap_or_default().into_iter().enumerate() {
+        for (index, line) in state
+            .get(&LINES, &at)?
+            .unwrap_or_default()
+            .into_iter()
+            .enumerate()
+        {
             let location = handling.location(index, &charges.location).into();
-            let units = reserved.entry(((order.merchant, line.sku), location)).or_default();
+            let units = reserved
+                .entry(((order.merchant, line.sku), location))
+                .or_default();
             *units = units.saturating_add(line.quantity.into());
         }
     }
     for ((key, location), ordered) in reserved {
-        let bin = Bin { variant: &key, location: &location };
-        let stock = state.get(&ITEMS, &key)?.map(|item| bin.get(&state, &item)).transpose()?;
-        let Stock { received, available, reserved, sold } = stock.unwrap_or_default();
+        let bin = Bin {
+            variant: &key,
+            location: &location,
+        };
+        let stock = state
+            .get(&ITEMS, &key)?
+            .map(|item| bin.get(&state, &item))
+            .transpose()?;
+        let Stock {
+            received,
+            available,
+            reserved,
+            sold,
+        } = stock.unwrap_or_default();
         if sum([available, reserved, sold]) != received.into() || reserved != ordered {
             return Ok(Some(format!("the stock of {:?} does not add up", key.1)));
         }
     }
-    let open = Vec::from_iter(orders.iter().filter(|order| order.deadline_ms.is_some()).map(Order::kept));
-    let shops =
-        all(state, &ROSTER)?.into_iter().filter_map(|merchant| state.get(&SHOPS, &merchant).transpose());
-    let stakes = sum(shops.collect::<Result<Vec<_>, _>>()?.iter().map(|shop| shop.stake));
-    let bids = sum(all(state, &AD_AUCTIONS)?.iter().flat_map(|one| one.bids.iter().map(|bid| one.held(bid))));
+    let open = Vec::from_iter(
+        orders
+            .iter()
+            .filter(|order| order.deadline_ms.is_some())
+            .map(Order::kept),
+    );
+    let shops = all(state, &ROSTER)?
+        .into_iter()
+        .filter_map(|merchant| state.get(&SHOPS, &merchant).transpose());
+    let stakes = sum(shops
+        .collect::<Result<Vec<_>, _>>()?
+        .iter()
+        .map(|shop| shop.stake));
+    let bids = sum(all(state, &AD_AUCTIONS)?
+        .iter()
+        .flat_map(|one| one.bids.iter().map(|bid| one.held(bid))));
     // Anyone can transfer to a module's account, so a balance may exceed what is owed.
     let covers = |name, asset: Option<_>, owed| {
         Ok::<_, StateError>(
-            asset.map_or(Ok(0), |asset| balance(state, &pot(MALL_MODULE, name), asset))? >= owed,
+            asset.map_or(Ok(0), |asset| {
+                balance(state, &pot(MALL_MODULE, name), asset)
+            })? >= owed,
         )
     };
     let point = state.get(&POINT, &())?;
     let wmall = state.get(&WMALL, &())?;
     let checks = [
-        (orders.iter().all(is_settled), "an order has paid out another amount than it received"),
-        (open.len() == all(state, &OPEN)?.len(), "the index of open orders differs from the orders"),
-        (covers(ESCROW, point, sum(open))?, "the escrow does not cover the open orders"),
+        (
+            orders.iter().all(is_settled),
+            "an order has paid out another amount than it received",
+        ),
+        (
+            open.len() == all(state, &OPEN)?.len(),
+            "the index of open orders differs from the orders",
+        ),
+        (
+            covers(ESCROW, point, sum(open))?,
+            "the escrow does not cover the open orders",
+        ),
         (covers(STAKES, point, stakes)?, "the stakes are not covered"),
         (covers(BIDS, wmall, bids)?, "the bids are not covered"),
-        (index::is_consistent(state, &products)?, "the search index differs from the products"),
+        (
+            index::is_consistent(state, &products)?,
+            "the search index differs from the products",
+        ),
     ];
-    Ok(checks.into_iter().find(|(holds, _)| !holds).map(|(_, broken)| broken.into()))
+    Ok(checks
+        .into_iter()
+        .find(|(holds, _)| !holds)
+        .map(|(_, broken)| broken.into()))
 }

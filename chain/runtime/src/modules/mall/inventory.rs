@@ -30,7 +30,14 @@ impl Bin<'_> {
     /// A SKU has no line break, so the keys are distinct.
     pub(super) fn key(&self) -> (AccountId, String) {
         let (merchant, sku) = self.variant;
-        (*merchant, if self.location.is_empty() { sku.clone() } else { format!("{sku}\n{}", self.location) })
+        (
+            *merchant,
+            if self.location.is_empty() {
+                sku.clone()
+            } else {
+                format!("{sku}\n{}", self.location)
+            },
+        )
     }
 
     pub(super) fn get(&self, state: &impl Source, item: &Item) -> Read<Stock> {
@@ -43,13 +50,24 @@ impl Bin<'_> {
 
     pub(super) fn put(&self, context: &mut Context<'_, '_>, item: &Item, stock: Stock) {
         match self.location {
-            "" => context.put(&ITEMS, self.variant, &Item { stock, ..item.clone() }),
+            "" => context.put(
+                &ITEMS,
+                self.variant,
+                &Item {
+                    stock,
+                    ..item.clone()
+                },
+            ),
             _ => context.put(&LOCAL, &self.key(), &stock),
         }
     }
 
     /// Returns the units that were on hand before.
-    pub(super) fn change(&self, context: &mut Context<'_, '_>, change: StockChange) -> Outcome<u64> {
+    pub(super) fn change(
+        &self,
+        context: &mut Context<'_, '_>,
+        change: StockChange,
+    ) -> Outcome<u64> {
         let item = listed(context, self.variant)?;
         let before = self.get(context, &item)?;
         let available = before.available;
@@ -57,7 +75,11 @@ impl Bin<'_> {
         match change {
             StockChange::Add(units) => stock.set_available(add(available, units.into())?),
             StockChange::Remove(units) => {
-                let short = || Error::OutOfStock { sku: self.variant.1.clone(), available, needed: units };
+                let short = || Error::OutOfStock {
+                    sku: self.variant.1.clone(),
+                    available,
+                    needed: units,
+                };
                 stock.set_available(available.checked_sub(units.into()).ok_or_else(short)?)
             }
             StockChange::Set(units) => stock.count(context, &self.key(), units),
@@ -145,38 +167,68 @@ impl StockRecord {
         if context.protocol() < 4 || self.lines.is_empty() {
             return;
         }
-        self.number = context.get(&LAST_RECORD, &shop).unwrap_or(0).saturating_add(1);
+        self.number = context
+            .get(&LAST_RECORD, &shop)
+            .unwrap_or(0)
+            .saturating_add(1);
         context.put(&LAST_RECORD, &shop, &self.number);
         context.put(&RECORDS, &record_position(shop, self.number), &self);
-        context.delete(&RECORDS, &record_position(shop, self.number.saturating_sub(KEPT)));
+        context.delete(
+            &RECORDS,
+            &record_position(shop, self.number.saturating_sub(KEPT)),
+        );
     }
 
     /// Changes the stock of these variants, and saves the record.
-    pub(super) fn apply(mut self, context: &mut Context<'_, '_>, shop: &Member, lines: &[Units]) -> Outcome {
+    pub(super) fn apply(
+        mut self,
+        context: &mut Context<'_, '_>,
+        shop: &Member,
+        lines: &[Units],
+    ) -> Outcome {
         check_batch(context, lines.len())?;
         match &self.movement {
             Movement::WriteOff | Movement::MoveTo(_)
                 if !self.location.is_empty()
-                    && context.get(&USED, &shop.account).unwrap_or_default().contains(&self.location) => {}
+                    && context
+                        .get(&USED, &shop.account)
+                        .unwrap_or_default()
+                        .contains(&self.location) => {}
             _ => open(context, &shop.account, &self.location)?,
         }
         if let Movement::MoveTo(location) = &self.movement {
-            require(context, *location != self.location, "a move needs two different locations")?;
+            require(
+                context,
+                *location != self.location,
+                "a move needs two different locations",
+            )?;
             open(context, &shop.account, location)?;
         }
         for Units { sku, quantity } in lines.iter().cloned() {
-            require(context, self.lines.iter().all(|line| line.sku != sku), "name each SKU once")?;
+            require(
+                context,
+                self.lines.iter().all(|line| line.sku != sku),
+                "name each SKU once",
+            )?;
             let variant = &(shop.account, sku.clone());
             let change = match self.movement {
                 Movement::Receipt => StockChange::Add(quantity),
                 Movement::Count => StockChange::Set(quantity),
                 Movement::WriteOff | Movement::MoveTo(_) => StockChange::Remove(quantity),
             };
-            let before = Bin { variant, location: &self.location }.change(context, change)?;
+            let before = Bin {
+                variant,
+                location: &self.location,
+            }
+            .change(context, change)?;
             if let Movement::MoveTo(location) = &self.movement {
                 Bin { variant, location }.change(context, StockChange::Add(quantity))?;
             }
-            self.lines.push(RecordedUnits { sku, quantity, before });
+            self.lines.push(RecordedUnits {
+                sku,
+                quantity,
+                before,
+            });
         }
         self.save(context, shop.id);
         Ok(())
@@ -184,7 +236,12 @@ impl StockRecord {
 }
 
 pub(super) fn records(state: Reader<'_>, shop: u32, before: Option<u64>) -> Read<Vec<StockRecord>> {
-    page(state, &RECORDS, positions(shop, before.map_or(0, |number| !number.saturating_sub(1))), PAGE_SIZE)
+    page(
+        state,
+        &RECORDS,
+        positions(shop, before.map_or(0, |number| !number.saturating_sub(1))),
+        PAGE_SIZE,
+    )
 }
 
 /// A variant's stock at a location.
@@ -199,15 +256,29 @@ pub struct LocalStock {
     pub stock: Stock,
 }
 
-pub(super) fn levels(state: Reader<'_>, merchant: AccountId, skus: Vec<String>) -> Read<Vec<LocalStock>> {
+pub(super) fn levels(
+    state: Reader<'_>,
+    merchant: AccountId,
+    skus: Vec<String>,
+) -> Read<Vec<LocalStock>> {
     let locations = state.get(&USED, &merchant)?.unwrap_or_default();
     let mut all = Vec::new();
     for variant in skus.into_iter().take(PAGE).map(|sku| (merchant, sku)) {
-        let Some(item) = state.get(&ITEMS, &variant)? else { continue };
+        let Some(item) = state.get(&ITEMS, &variant)? else {
+            continue;
+        };
         for location in [&String::new()].into_iter().chain(&locations) {
-            let stock = Bin { variant: &variant, location }.get(&state, &item)?;
+            let stock = Bin {
+                variant: &variant,
+                location,
+            }
+            .get(&state, &item)?;
             if location.is_empty() || stock != Stock::default() {
-                all.push(LocalStock { sku: variant.1.clone(), location: location.clone(), stock });
+                all.push(LocalStock {
+                    sku: variant.1.clone(),
+                    location: location.clone(),
+                    stock,
+                });
             }
         }
     }

@@ -36,10 +36,16 @@ impl SearchIndex for Reader<'_> {
     fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Read<Vec<u64>> {
         let matches = |product: &&Product| {
             let terms = product.search_terms();
-            clauses.iter().all(|clause| clause.iter().any(|term| terms.contains(term)))
+            clauses
+                .iter()
+                .all(|clause| clause.iter().any(|term| terms.contains(term)))
         };
-        let ranks =
-            BTreeSet::from_iter(all(*self, &PRODUCTS)?.iter().filter(matches).map(Product::search_rank));
+        let ranks = BTreeSet::from_iter(
+            all(*self, &PRODUCTS)?
+                .iter()
+                .filter(matches)
+                .map(Product::search_rank),
+        );
         Ok(ranks.range(from..).take(max).copied().collect())
     }
 }
@@ -47,7 +53,11 @@ impl SearchIndex for Reader<'_> {
 /// Splits a text into runs of words that nothing separates, with case and width folded.
 fn runs(text: &str) -> Vec<Vec<String>> {
     let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
-    folded.split(super::words::splits).map(words).filter(|run| !run.is_empty()).collect()
+    folded
+        .split(super::words::splits)
+        .map(words)
+        .filter(|run| !run.is_empty())
+        .collect()
 }
 
 fn searched_runs(text: &str) -> Vec<Vec<String>> {
@@ -86,7 +96,10 @@ impl Product {
             return BTreeSet::new();
         }
         let mut terms = BTreeSet::from([ANY.into()]);
-        terms.extend(filters(Some(category_term(&details.category)), Some(self.merchant)));
+        terms.extend(filters(
+            Some(category_term(&details.category)),
+            Some(self.merchant),
+        ));
         let values = details.attributes.iter().map(|attribute| &attribute.value);
         for run in [&details.name, &details.code, &details.category]
             .into_iter()
@@ -100,24 +113,42 @@ impl Product {
     }
 }
 
-pub(super) fn clauses(text: &str, category: Option<u64>, merchant: Option<AccountId>) -> Vec<Clause> {
+pub(super) fn clauses(
+    text: &str,
+    category: Option<u64>,
+    merchant: Option<AccountId>,
+) -> Vec<Clause> {
     let mut all = Vec::from_iter(filters(category, merchant).map(|term| vec![term]));
     for run in searched_runs(text) {
         for pairs in pairs(&run) {
-            all.extend(pairs.windows(pairs.len().clamp(1, 2)).map(<[String]>::to_vec));
+            all.extend(
+                pairs
+                    .windows(pairs.len().clamp(1, 2))
+                    .map(<[String]>::to_vec),
+            );
         }
         all.extend(run.into_iter().map(|word| vec![word]));
     }
-    if all.is_empty() { vec![vec![ANY.into()]] } else { all }
+    if all.is_empty() {
+        vec![vec![ANY.into()]]
+    } else {
+        all
+    }
 }
 
 /// Returns the keywords that a search contains.
 pub(super) fn keywords(text: &str) -> BTreeSet<String> {
     let mut all = BTreeSet::from_iter(
-        words(&String::from_iter(text.chars().take(MAX_TEXT))).into_iter().take(MAX_WORDS),
+        words(&String::from_iter(text.chars().take(MAX_TEXT)))
+            .into_iter()
+            .take(MAX_WORDS),
     );
     for run in searched_runs(text) {
-        all.extend((1..=run.len()).flat_map(|length| run.windows(length)).map(<[String]>::concat));
+        all.extend(
+            (1..=run.len())
+                .flat_map(|length| run.windows(length))
+                .map(<[String]>::concat),
+        );
     }
     all.retain(|keyword| keyword.len() <= MAX_CODE);
     all

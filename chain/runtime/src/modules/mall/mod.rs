@@ -32,8 +32,8 @@ mod words;
 
 use self::action::Due;
 pub use self::action::{
-    Act, Conversion, Detail, Event, Listing, Movement, Purchase, ReportPrices, Step, StockChange, Target,
-    Units, Variant,
+    Act, Conversion, Detail, Event, Listing, Movement, Purchase, ReportPrices, Step, StockChange,
+    Target, Units, Variant,
 };
 pub use self::ads::{Auction, Bid};
 pub use self::charges::{CHARGES, Charges, Choices, Fulfilment, OrderQuote};
@@ -53,7 +53,9 @@ pub use self::reports::{Group, Report};
 pub use self::rules::{
     DEFAULT_RETURN_DAYS, MAX_BATCH, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE,
 };
-pub use self::state::{Attribute, Details, FileHash, PRODUCTS, Product, Ratings, SHOPS, Shop, Stock, Terms};
+pub use self::state::{
+    Attribute, Details, FileHash, PRODUCTS, Product, Ratings, SHOPS, Shop, Stock, Terms,
+};
 pub use self::steps::Party;
 pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
 pub use self::trust::{Conduct, CreditRating, ShopCustomer};
@@ -69,13 +71,19 @@ fn managed(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
 
 /// Returns a merchant, if the sender may change its stock.
 fn stocked(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
-    authorize(context, merchant, Right::Till).or_else(|_| authorize(context, merchant, Right::Finance))
+    authorize(context, merchant, Right::Till)
+        .or_else(|_| authorize(context, merchant, Right::Finance))
 }
 
 fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
     // A retry gets new prices and seals the address again, so a reference stands only for the goods.
-    let goods = Body { module: MALL_MODULE, payload: encode(&(purchase.merchant, &purchase.lines)) };
-    once(context, &purchase.reference.clone(), &goods, |context| place::place(context, purchase, choices))
+    let goods = Body {
+        module: MALL_MODULE,
+        payload: encode(&(purchase.merchant, &purchase.lines)),
+    };
+    once(context, &purchase.reference.clone(), &goods, |context| {
+        place::place(context, purchase, choices)
+    })
 }
 
 pub(crate) struct Mall;
@@ -99,66 +107,114 @@ impl Module for Mall {
             Act::Open(terms) => shops::open(context, terms),
             Act::Close => shops::close(context),
             Act::Unstake => shops::unstake(context),
-            Act::List { merchant, products } => {
-                catalogue::list(context, &authorize(context, &merchant, Right::Finance)?, products)
-            }
-            Act::Delist { merchant, skus } => {
-                catalogue::delist(context, authorize(context, &merchant, Right::Finance)?.account, skus)
-            }
-            Act::Stock { merchant, ref sku, change, ref reference } => {
-                once(context, reference, &act.body(), |context| {
-                    let shop = stocked(context, &merchant)?;
-                    let (movement, quantity) = match change {
-                        StockChange::Add(units) => (Movement::Receipt, units),
-                        StockChange::Remove(units) => (Movement::WriteOff, units),
-                        StockChange::Set(units) => (Movement::Count, units),
-                    };
-                    let line = Units { sku: sku.clone(), quantity };
-                    StockRecord::new(context, "", movement, reference).apply(context, &shop, &[line])
-                })
-            }
-            Act::Inventory { merchant, ref location, ref movement, ref lines, ref reference } => {
-                once(context, reference, &act.body(), |context| {
-                    let shop = stocked(context, &merchant)?;
-                    StockRecord::new(context, location, movement.clone(), reference)
-                        .apply(context, &shop, lines)
-                })
-            }
+            Act::List { merchant, products } => catalogue::list(
+                context,
+                &authorize(context, &merchant, Right::Finance)?,
+                products,
+            ),
+            Act::Delist { merchant, skus } => catalogue::delist(
+                context,
+                authorize(context, &merchant, Right::Finance)?.account,
+                skus,
+            ),
+            Act::Stock {
+                merchant,
+                ref sku,
+                change,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                let shop = stocked(context, &merchant)?;
+                let (movement, quantity) = match change {
+                    StockChange::Add(units) => (Movement::Receipt, units),
+                    StockChange::Remove(units) => (Movement::WriteOff, units),
+                    StockChange::Set(units) => (Movement::Count, units),
+                };
+                let line = Units {
+                    sku: sku.clone(),
+                    quantity,
+                };
+                StockRecord::new(context, "", movement, reference).apply(context, &shop, &[line])
+            }),
+            Act::Inventory {
+                merchant,
+                ref location,
+                ref movement,
+                ref lines,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                let shop = stocked(context, &merchant)?;
+                StockRecord::new(context, location, movement.clone(), reference)
+                    .apply(context, &shop, lines)
+            }),
             Act::Place(purchase) => place_once(context, *purchase, Choices::default()),
             Act::Checkout { purchase, choices } => place_once(context, *purchase, choices),
             Act::SetPolicy { merchant, policy } => {
                 policy.save(context, &managed(context, &merchant)?.account)
             }
-            Act::SetSales { merchant, markdowns } => {
-                promotions::set_sales(context, managed(context, &merchant)?.account, markdowns)
-            }
-            Act::SetServices { merchant, skus, is_service } => {
-                promotions::set_services(context, managed(context, &merchant)?.account, skus, is_service)
-            }
+            Act::SetSales {
+                merchant,
+                markdowns,
+            } => promotions::set_sales(context, managed(context, &merchant)?.account, markdowns),
+            Act::SetServices {
+                merchant,
+                skus,
+                is_service,
+            } => promotions::set_services(
+                context,
+                managed(context, &merchant)?.account,
+                skus,
+                is_service,
+            ),
             Act::SetCoupon { merchant, coupon } => {
                 promotions::set_coupon(context, managed(context, &merchant)?.id, coupon)
             }
             Act::EndCoupon { merchant, code } => {
                 promotions::end_coupon(context, managed(context, &merchant)?.id, &code)
             }
-            Act::Block { merchant, buyer, is_blocked } => {
-                trust::block(context, managed(context, &merchant)?.id, buyer, is_blocked)
-            }
+            Act::Block {
+                merchant,
+                buyer,
+                is_blocked,
+            } => trust::block(context, managed(context, &merchant)?.id, buyer, is_blocked),
             Act::OfferReports(prices) => providers::offer(context, prices),
-            Act::ShareSales { provider } => {
-                providers::share_sales(context, shops::load(context, &context.sender)?.merchant, provider)
-            }
-            Act::BuyProviderReport { member, provider, until_ms, detail, limit } => {
+            Act::ShareSales { provider } => providers::share_sales(
+                context,
+                shops::load(context, &context.sender)?.merchant,
+                provider,
+            ),
+            Act::BuyProviderReport {
+                member,
+                provider,
+                until_ms,
+                detail,
+                limit,
+            } => {
                 let buyer = authorize(context, &member, Right::Finance)?;
                 providers::buy(context, &buyer, &provider, until_ms, detail, limit)
             }
             Act::Update { order, step } => steps::take(context, order, step),
-            Act::Bid { merchant, target, product, units } => {
-                ads::bid(context, &authorize(context, &merchant, Right::Finance)?, &target, product, units)
-            }
-            Act::BuyReport { merchant, until_ms, limit } => {
-                reports::buy(context, &authorize(context, &merchant, Right::Finance)?, until_ms, limit)
-            }
+            Act::Bid {
+                merchant,
+                target,
+                product,
+                units,
+            } => ads::bid(
+                context,
+                &authorize(context, &merchant, Right::Finance)?,
+                &target,
+                product,
+                units,
+            ),
+            Act::BuyReport {
+                merchant,
+                until_ms,
+                limit,
+            } => reports::buy(
+                context,
+                &authorize(context, &merchant, Right::Finance)?,
+                until_ms,
+                limit,
+            ),
         }
     }
 
@@ -172,7 +228,11 @@ impl Module for Mall {
                 }
                 prune::migrate(context, from)
             }
-            Due::Tally { provider, order, buyer } => {
+            Due::Tally {
+                provider,
+                order,
+                buyer,
+            } => {
                 providers::tally(context, provider, order, buyer);
                 Ok(())
             }
@@ -193,18 +253,34 @@ impl Module for Mall {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = ORDERS.position_of(key).or(LINES.position_of(key)).or(CHARGES.position_of(key)) else {
+        let Some(at) = ORDERS
+            .position_of(key)
+            .or(LINES.position_of(key))
+            .or(CHARGES.position_of(key))
+        else {
             return Ok(Vec::new());
         };
         // That an order does not exist is no secret.
-        let Some(order) = state.get(&ORDERS, &at)? else { return Ok(vec![Audience::Everyone]) };
-        let arbiters = order.entered_ms(OrderState::Disputed).map(|_| Audience::Governance);
-        Ok([order.buyer, order.merchant].map(Audience::Account).into_iter().chain(arbiters).collect())
+        let Some(order) = state.get(&ORDERS, &at)? else {
+            return Ok(vec![Audience::Everyone]);
+        };
+        let arbiters = order
+            .entered_ms(OrderState::Disputed)
+            .map(|_| Audience::Governance);
+        Ok([order.buyer, order.merchant]
+            .map(Audience::Account)
+            .into_iter()
+            .chain(arbiters)
+            .collect())
     }
 
     fn describe_event(event: Event) -> Option<Message> {
         let Event::Order { order, state } = event;
-        Some(message!("Order {order} is {state}", order, state = Part::term(state)))
+        Some(message!(
+            "Order {order} is {state}",
+            order,
+            state = Part::term(state)
+        ))
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {
@@ -212,7 +288,10 @@ impl Module for Mall {
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        shops::replace_key(context, &crate::keys::KeyReplaced::received(caller, request)?);
+        shops::replace_key(
+            context,
+            &crate::keys::KeyReplaced::received(caller, request)?,
+        );
         Ok(())
     }
 
@@ -221,6 +300,10 @@ impl Module for Mall {
         for (at, _) in state.scan(&order::DISPUTED, 0..=u128::MAX, PAGE)? {
             deadlines.extend(state.get(&ORDERS, &at)?.and_then(|order| order.deadline_ms));
         }
-        Ok(count_late(&deadlines, state.value(&parameters::ARBITRATION)?, now_ms))
+        Ok(count_late(
+            &deadlines,
+            state.value(&parameters::ARBITRATION)?,
+            now_ms,
+        ))
     }
 }

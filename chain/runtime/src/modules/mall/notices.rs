@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::order::{MAX_NUMBER, OPEN, ORDERS, OrderState, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale};
+use super::order::{
+    MAX_NUMBER, OPEN, ORDERS, OrderState, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale,
+};
 use crate::modules::prelude::*;
 
 /// An order has entered a state.
@@ -32,7 +34,12 @@ pub(super) fn since(
         64 * PAGE,
     )?;
     let ids = [
-        page(state, &PURCHASES, of_buyer(&account, MAX_NUMBER).0..=of_buyer(&account, 0).0, PAGE)?,
+        page(
+            state,
+            &PURCHASES,
+            of_buyer(&account, MAX_NUMBER).0..=of_buyer(&account, 0).0,
+            PAGE,
+        )?,
         page(state, &SHOP_ORDERS, positions(shop, 0), PAGE)?,
         closed.into_iter().rev().take(PAGE).collect(),
         page(state, &OPEN, positions(shop, 0), 16 * PAGE)?,
@@ -41,8 +48,10 @@ pub(super) fn since(
     for id in BTreeSet::from_iter(ids.concat()) {
         let order = state.get(&ORDERS, &Position(id.into()))?;
         let own = order.filter(|order| [order.buyer, order.merchant].contains(&account));
-        let changes =
-            own.into_iter().flat_map(|order| order.history).filter(|change| change.at_ms >= since_ms);
+        let changes = own
+            .into_iter()
+            .flat_map(|order| order.history)
+            .filter(|change| change.at_ms >= since_ms);
         all.extend(changes.map(|change| OrderNotice {
             order: id,
             state: change.state,

@@ -20,7 +20,8 @@ pub(super) const DISPUTED: Table<Position, u64> = Table::new(MALL_MODULE, "dispu
 /// The numbers of each shop's closed and returned orders; see [`of_sale`].
 pub(super) const SALES: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
 /// The units of a limited variant that a buyer has ordered and kept, by merchant, SKU and buyer.
-pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> = Table::new(MALL_MODULE, "bought");
+pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> =
+    Table::new(MALL_MODULE, "bought");
 
 /// What only the module needs to know of an order, by its number. An order without any of it has no entry.
 pub(super) const HANDLING: Table<Position, Handling> = Table::new(MALL_MODULE, "handling");
@@ -38,7 +39,11 @@ pub(super) struct Handling {
 impl Handling {
     /// Returns the location of a line's stock. That of a service is always the main stock.
     pub(super) fn location<'a>(&self, line: usize, of_order: &'a str) -> &'a str {
-        if self.services.binary_search(&(line as u16)).is_ok() { "" } else { of_order }
+        if self.services.binary_search(&(line as u16)).is_ok() {
+            ""
+        } else {
+            of_order
+        }
     }
 }
 
@@ -58,7 +63,10 @@ pub(super) fn of_shop(member: u32, order: u64) -> Position {
 }
 
 pub(super) fn of_sale(member: u32, at_ms: u64, order: u64) -> Position {
-    position(member, u128::from(at_ms.min(MAX_NUMBER)) << 48 | u128::from(order.min(MAX_NUMBER)))
+    position(
+        member,
+        u128::from(at_ms.min(MAX_NUMBER)) << 48 | u128::from(order.min(MAX_NUMBER)),
+    )
 }
 
 /// Where an order stands. The first six states are open, and have a deadline.
@@ -198,26 +206,37 @@ impl Order {
 
     /// Describes what happens at the deadline.
     pub fn default_outcome(&self) -> &'static str {
-        let is_of_return =
-            self.history.iter().nth_back(1).is_some_and(|before| before.state == OrderState::Returning);
+        let is_of_return = self
+            .history
+            .iter()
+            .nth_back(1)
+            .is_some_and(|before| before.state == OrderState::Returning);
         match self.state {
             OrderState::Placed | OrderState::Accepted => "the order expires, and is refunded",
             OrderState::Shipped => "the order counts as received",
             OrderState::Returning => "the return is refunded",
             OrderState::Disputed if is_of_return => "the return is refunded",
-            OrderState::Received | OrderState::Disputed => "the order closes, and the merchant is paid",
+            OrderState::Received | OrderState::Disputed => {
+                "the order closes, and the merchant is paid"
+            }
             _ => "nothing",
         }
     }
 
     /// Returns when the order first entered a state.
     pub fn entered_ms(&self, state: OrderState) -> Option<u64> {
-        self.history.iter().find(|change| change.state == state).map(|change| change.at_ms)
+        self.history
+            .iter()
+            .find(|change| change.state == state)
+            .map(|change| change.at_ms)
     }
 
     /// Returns the end of a line's return period, once the order is received.
     pub fn return_by_ms(&self, line: &Line) -> Option<u64> {
-        let latest = self.history.iter().rfind(|change| change.state == OrderState::Received)?;
+        let latest = self
+            .history
+            .iter()
+            .rfind(|change| change.state == OrderState::Received)?;
         Some(self.period_end_ms(line.return_days, latest.at_ms))
     }
 
@@ -227,8 +246,12 @@ impl Order {
         let pairs = self.history.iter().zip(self.history.iter().skip(1));
         let used_ms = pairs
             .filter(|(from, to)| from.state == OrderState::Received && to.at_ms <= since_ms)
-            .fold(0u64, |sum, (from, to)| sum.saturating_add(to.at_ms.saturating_sub(from.at_ms)));
-        since_ms.saturating_add(u64::from(days).saturating_mul(DAY_MS)).saturating_sub(used_ms)
+            .fold(0u64, |sum, (from, to)| {
+                sum.saturating_add(to.at_ms.saturating_sub(from.at_ms))
+            });
+        since_ms
+            .saturating_add(u64::from(days).saturating_mul(DAY_MS))
+            .saturating_sub(used_ms)
     }
 }
 

@@ -8,8 +8,8 @@ use super::error::Error;
 use super::escrow::{Escrow, shift};
 use super::inventory::Bin;
 use super::order::{
-    BOUGHT, Delivery, HANDLING, Handling, LAST_ORDER, Line, OPEN, Order, OrderState, PURCHASES, SHOP_ORDERS,
-    of_buyer, of_shop,
+    BOUGHT, Delivery, HANDLING, Handling, LAST_ORDER, Line, OPEN, Order, OrderState, PURCHASES,
+    SHOP_ORDERS, of_buyer, of_shop,
 };
 use super::parameters::{ACCEPT, FEE};
 use super::policy::Policy;
@@ -28,16 +28,30 @@ pub(crate) const MAX_CONVERSIONS: usize = 8;
 
 /// Sells the sender's points for POINT.
 pub(crate) fn sell_all(context: &mut Context<'_, '_>, sales: Vec<Conversion>) -> Outcome {
-    sales.into_iter().try_for_each(|Conversion { merchant, units, limit }| {
-        let proceeds = Market::open(context, &merchant, false)?.take(context, units)?;
-        proceeds.within_limit(context, proceeds.point >= limit)
-    })
+    sales.into_iter().try_for_each(
+        |Conversion {
+             merchant,
+             units,
+             limit,
+         }| {
+            let proceeds = Market::open(context, &merchant, false)?.take(context, units)?;
+            proceeds.within_limit(context, proceeds.point >= limit)
+        },
+    )
 }
 
 /// Sums the units of each SKU.
-pub(super) fn merged(context: &mut Context<'_, '_>, lines: Vec<Units>) -> Outcome<BTreeMap<String, u32>> {
-    let is_valid = (1..=MAX_LINES).contains(&lines.len()) && lines.iter().all(|line| line.quantity > 0);
-    require(context, is_valid, "an order or a return has 1 to 1400 lines, each of at least 1 unit")?;
+pub(super) fn merged(
+    context: &mut Context<'_, '_>,
+    lines: Vec<Units>,
+) -> Outcome<BTreeMap<String, u32>> {
+    let is_valid =
+        (1..=MAX_LINES).contains(&lines.len()) && lines.iter().all(|line| line.quantity > 0);
+    require(
+        context,
+        is_valid,
+        "an order or a return has 1 to 1400 lines, each of at least 1 unit",
+    )?;
     let mut all = BTreeMap::<String, u32>::new();
     for Units { sku, quantity } in lines {
         let sum = all.entry(sku).or_default();
@@ -57,15 +71,26 @@ fn reserve(
     let item = listed(context, bin.variant)?;
     let mut stock = bin.get(context, &item)?;
     if stock.available < quantity.into() {
-        return Err(
-            Error::OutOfStock { sku: sku.clone(), available: stock.available, needed: quantity }.into()
-        );
+        return Err(Error::OutOfStock {
+            sku: sku.clone(),
+            available: stock.available,
+            needed: quantity,
+        }
+        .into());
     }
     if let Some(limit) = item.limit {
         let of_buyer = (*merchant, sku.clone(), person);
         let before = context.get(&BOUGHT, &of_buyer).unwrap_or(0);
-        let Some(bought) = before.checked_add(quantity).filter(|bought| *bought <= limit) else {
-            return Err(Error::BuyerLimit { sku: sku.clone(), limit, bought: before }.into());
+        let Some(bought) = before
+            .checked_add(quantity)
+            .filter(|bought| *bought <= limit)
+        else {
+            return Err(Error::BuyerLimit {
+                sku: sku.clone(),
+                limit,
+                bought: before,
+            }
+            .into());
         };
         context.put(&BOUGHT, &of_buyer, &bought);
     }
@@ -97,7 +122,9 @@ fn agreed_total(
 ) -> Outcome<u64> {
     let total = charges.total();
     let reason = match lines.iter().find(|line| line.return_days < min_days) {
-        Some(Line { sku, return_days, .. }) => {
+        Some(Line {
+            sku, return_days, ..
+        }) => {
             format!("{sku:?} has a return period of only {return_days} days")
         }
         None if total > max_total => {
@@ -111,23 +138,56 @@ fn agreed_total(
 
 /// Returns the referrer that the buyer is bound to, or else the one that the order names.
 fn referrer_of(context: &Context<'_, '_>, purchase: &Purchase) -> Option<AccountId> {
-    match (context.protocol() >= 4).then(|| context.get(&REFERRERS, &context.sender)).flatten() {
+    match (context.protocol() >= 4)
+        .then(|| context.get(&REFERRERS, &context.sender))
+        .flatten()
+    {
         Some(bound) => (bound != purchase.merchant).then_some(bound),
         None => purchase.referrer,
     }
 }
 
-pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
+pub(super) fn place(
+    context: &mut Context<'_, '_>,
+    purchase: Purchase,
+    choices: Choices,
+) -> Outcome {
     let referrer = referrer_of(context, &purchase);
-    let Purchase { merchant, lines, max_total, min_return_days, convert, address, .. } = purchase;
+    let Purchase {
+        merchant,
+        lines,
+        max_total,
+        min_return_days,
+        convert,
+        address,
+        ..
+    } = purchase;
     let buyer = context.sender;
     let member = members::member(context, &merchant)?;
     let terms = shops::trading(context, &member)?.terms;
-    require(context, buyer != merchant, "a merchant cannot order from its own shop")?;
-    require(context, referrer != Some(buyer), "a buyer cannot be its own referrer")?;
-    require(context, address.is_none() || !terms.address_bucket.is_empty(), "this shop takes no addresses")?;
-    require(context, convert.len() <= MAX_CONVERSIONS, "an order converts at most 8 kinds of points")?;
-    referrer.iter().try_for_each(|referrer| context.check_account(referrer))?;
+    require(
+        context,
+        buyer != merchant,
+        "a merchant cannot order from its own shop",
+    )?;
+    require(
+        context,
+        referrer != Some(buyer),
+        "a buyer cannot be its own referrer",
+    )?;
+    require(
+        context,
+        address.is_none() || !terms.address_bucket.is_empty(),
+        "this shop takes no addresses",
+    )?;
+    require(
+        context,
+        convert.len() <= MAX_CONVERSIONS,
+        "an order converts at most 8 kinds of points",
+    )?;
+    referrer
+        .iter()
+        .try_for_each(|referrer| context.check_account(referrer))?;
     let wanted = merged(context, lines)?;
     let policy = Policy::of(context, &merchant);
     let person = policy.person(context)?;
@@ -139,19 +199,32 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase, choices: 
             Basket::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
         promotions::count_use(context, member.id, &charges.coupon, person, 1)?;
     }
-    let second_level =
-        referrer.filter(|_| policy.second_level_bps > 0).and_then(|first| context.get(&REFERRERS, &first));
+    let second_level = referrer
+        .filter(|_| policy.second_level_bps > 0)
+        .and_then(|first| context.get(&REFERRERS, &first));
     let handling = Handling {
         pseudonym: (person != buyer).then_some(person),
-        second_level: second_level.filter(|account| *account != buyer).zip(Some(policy.second_level_bps)),
-        services: (0..).zip(&pricings).filter(|(_, pricing)| pricing.is_service).map(|(at, _)| at).collect(),
+        second_level: second_level
+            .filter(|account| *account != buyer)
+            .zip(Some(policy.second_level_bps)),
+        services: (0..)
+            .zip(&pricings)
+            .filter(|(_, pricing)| pricing.is_service)
+            .map(|(at, _)| at)
+            .collect(),
     };
     let lines = wanted.into_iter().enumerate().map(|(at, (sku, quantity))| {
-        let bin = Bin { variant: &(merchant, sku), location: handling.location(at, &charges.location) };
+        let bin = Bin {
+            variant: &(merchant, sku),
+            location: handling.location(at, &charges.location),
+        };
         reserve(context, &bin, quantity, person, pricings.get(at))
     });
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
-    charges.goods = lines.iter().map(|line| line.value(line.quantity)).try_fold(0, add)?;
+    charges.goods = lines
+        .iter()
+        .map(|line| line.value(line.quantity))
+        .try_fold(0, add)?;
     let total = agreed_total(context, &lines, &charges, max_total, min_return_days)?;
     sell_all(context, convert)?;
     let escrow = context.pot(ESCROW);
@@ -169,7 +242,10 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase, choices: 
         deadline_ms: None,
         total,
         refunded: 0,
-        delivery: address.map(|digest| Delivery { bucket: terms.address_bucket, digest }),
+        delivery: address.map(|digest| Delivery {
+            bucket: terms.address_bucket,
+            digest,
+        }),
         referrer,
         fee_bps: context.parameter(&FEE) as u16,
         referral_bps: referrer.map_or(0, |_| terms.referral_bps),
@@ -184,7 +260,14 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase, choices: 
     if handling != Handling::default() {
         context.put(&HANDLING, &Position(id.into()), &handling);
     }
-    let mut escrow = Escrow { context, order, lines, merchant: member, charges, handling };
+    let mut escrow = Escrow {
+        context,
+        order,
+        lines,
+        merchant: member,
+        charges,
+        handling,
+    };
     escrow.wait(OrderState::Placed, &ACCEPT, String::new());
     escrow.save();
     Ok(())

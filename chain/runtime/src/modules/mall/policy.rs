@@ -14,7 +14,9 @@ pub const MAX_METHODS: usize = 16;
 const MAX_NAME: usize = 64;
 
 /// A way in which goods reach their buyer. Amounts are in units of POINT.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct DeliveryMethod {
     /// The name that buyers choose.
     pub name: String,
@@ -41,7 +43,9 @@ pub struct Verification {
 }
 
 /// How a shop sells. An order keeps what applied when it was placed.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(rename = "ShopPolicy")]
 pub struct Policy {
     /// The first method is the default. Without any, the shop ships from its main stock for free.
@@ -56,36 +60,57 @@ pub struct Policy {
 
 fn are_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
     let count = names.len();
-    count <= MAX_METHODS && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_NAME))).len() == count
+    count <= MAX_METHODS
+        && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_NAME))).len() == count
 }
 
 impl Policy {
     /// Adds a method, or replaces the one with its name.
     pub fn set_method(&mut self, method: DeliveryMethod) {
-        match self.methods.iter_mut().find(|known| known.name == method.name) {
+        match self
+            .methods
+            .iter_mut()
+            .find(|known| known.name == method.name)
+        {
             Some(known) => *known = method,
             None => self.methods.push(method),
         }
     }
 
     pub(super) fn of(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
-        (context.protocol() >= 4).then(|| context.get(&POLICIES, merchant)).flatten().unwrap_or_default()
+        (context.protocol() >= 4)
+            .then(|| context.get(&POLICIES, merchant))
+            .flatten()
+            .unwrap_or_default()
     }
 
     pub(super) fn check_location(&self, location: &String) -> Outcome {
         let is_known = location.is_empty() || self.locations.contains(location);
-        ensure(is_known, Error::UnknownLocation { location: location.clone() })
+        ensure(
+            is_known,
+            Error::UnknownLocation {
+                location: location.clone(),
+            },
+        )
     }
 
     /// Returns the locations from which buyers can order.
     pub(super) fn outlets(&self) -> BTreeSet<&str> {
         let main = self.methods.is_empty().then_some("");
-        self.methods.iter().map(|method| method.location.as_str()).chain(main).collect()
+        self.methods
+            .iter()
+            .map(|method| method.location.as_str())
+            .chain(main)
+            .collect()
     }
 
     /// Returns the id under which the sender's orders count towards limits.
     pub(super) fn person(&self, context: &Context<'_, '_>) -> Outcome<AccountId> {
-        let Some(Verification { purpose, is_anonymous }) = &self.verification else {
+        let Some(Verification {
+            purpose,
+            is_anonymous,
+        }) = &self.verification
+        else {
             return Ok(context.sender);
         };
         let person = match is_anonymous {
@@ -97,20 +122,40 @@ impl Policy {
     }
 
     pub(super) fn save(&self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
-        let are_named =
-            are_names(self.methods.iter().map(|method| &method.name)) && are_names(self.locations.iter());
-        let rule = "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 bytes";
+        let are_named = are_names(self.methods.iter().map(|method| &method.name))
+            && are_names(self.locations.iter());
+        let rule =
+            "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 bytes";
         require(context, are_named, rule)?;
         for method in &self.methods {
-            require(context, method.fee <= MAX_AMOUNT, "a delivery fee is at most 100000000000 POINT")?;
+            require(
+                context,
+                method.fee <= MAX_AMOUNT,
+                "a delivery fee is at most 100000000000 POINT",
+            )?;
             let DeliveryMethod { name, location, .. } = method;
             self.check_location(location).map_err(|unknown| {
-                unknown.with(message!("the method {name} needs the location {location}", name, location))
+                unknown.with(message!(
+                    "the method {name} needs the location {location}",
+                    name,
+                    location
+                ))
             })?;
         }
-        require(context, self.second_level_bps <= 5000, "the second level gets at most 50% of a commission")?;
-        let exists = self.verification.iter().all(|wanted| context.get(&PURPOSES, &wanted.purpose).is_some());
-        require(context, exists, "there is no such purpose; `wmall credential open` creates one")?;
+        require(
+            context,
+            self.second_level_bps <= 5000,
+            "the second level gets at most 50% of a commission",
+        )?;
+        let exists = self
+            .verification
+            .iter()
+            .all(|wanted| context.get(&PURPOSES, &wanted.purpose).is_some());
+        require(
+            context,
+            exists,
+            "there is no such purpose; `wmall credential open` creates one",
+        )?;
         context.put(&POLICIES, merchant, self);
         Ok(())
     }

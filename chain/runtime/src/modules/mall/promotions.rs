@@ -59,18 +59,24 @@ impl Pricing {
     pub(super) fn of(state: &impl Source, key: &(AccountId, String)) -> Read<Option<Self>> {
         let Extras { sale, is_service } = state.entry(&EXTRAS, key)?.unwrap_or_default();
         let item = state.entry(&ITEMS, key)?.filter(|item| item.is_listed);
-        Ok(item.map(|item| Self { list_price: item.price, sale, is_service }))
+        Ok(item.map(|item| Self {
+            list_price: item.price,
+            sale,
+            is_service,
+        }))
     }
 
     /// Returns the sale that lowers the price at a time.
     pub fn sale_at(&self, at_ms: u64) -> Option<SalePrice> {
-        self.sale
-            .filter(|sale| (sale.from_ms..sale.until_ms).contains(&at_ms) && sale.price < self.list_price)
+        self.sale.filter(|sale| {
+            (sale.from_ms..sale.until_ms).contains(&at_ms) && sale.price < self.list_price
+        })
     }
 
     /// Returns the price at a time.
     pub fn price_at(&self, at_ms: u64) -> u64 {
-        self.sale_at(at_ms).map_or(self.list_price, |sale| sale.price)
+        self.sale_at(at_ms)
+            .map_or(self.list_price, |sale| sale.price)
     }
 }
 
@@ -79,18 +85,33 @@ pub(super) fn not_for_sale(sku: &String) -> Failure {
 }
 
 pub(super) fn check_batch(context: &mut Context<'_, '_>, count: usize) -> Outcome {
-    require(context, (1..=MAX_BATCH).contains(&count), "an action changes 1 to 256 variants")
+    require(
+        context,
+        (1..=MAX_BATCH).contains(&count),
+        "an action changes 1 to 256 variants",
+    )
 }
 
-pub(super) fn set_sales(context: &mut Context<'_, '_>, merchant: AccountId, all: Vec<Markdown>) -> Outcome {
+pub(super) fn set_sales(
+    context: &mut Context<'_, '_>,
+    merchant: AccountId,
+    all: Vec<Markdown>,
+) -> Outcome {
     check_batch(context, all.len())?;
     for Markdown { sku, sale } in all {
         let key = (merchant, sku);
-        let pricing @ Pricing { list_price, is_service, .. } =
-            Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?;
+        let pricing @ Pricing {
+            list_price,
+            is_service,
+            ..
+        } = Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?;
         if let Some(sale) = sale {
             let is_lower = (1..list_price).contains(&sale.price);
-            require(context, is_lower, "a sale price is above 0, and below the list price")?;
+            require(
+                context,
+                is_lower,
+                "a sale price is above 0, and below the list price",
+            )?;
             check_dates(context, sale.from_ms, sale.until_ms)?;
             let now_ms = context.time.0;
             let interrupts = sale.from_ms > now_ms && pricing.sale_at(now_ms).is_some();
@@ -113,7 +134,9 @@ pub(super) fn set_services(
 ) -> Outcome {
     check_batch(context, skus.len())?;
     for key in skus.into_iter().map(|sku| (merchant, sku)) {
-        let sale = Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?.sale;
+        let sale = Pricing::of(context, &key)?
+            .ok_or(not_for_sale(&key.1))?
+            .sale;
         context.put(&EXTRAS, &key, &Extras { sale, is_service });
     }
     Ok(())
@@ -181,17 +204,34 @@ fn coupon_position(shop: u32, code: &str) -> Position {
         wide @ 0xff01..=0xff5e => char::from(wide.saturating_sub(0xfee0) as u8),
         _ => letter,
     };
-    let letters = code.chars().filter(|letter| !" \t\r\n\u{a0}\u{3000}".contains(*letter)).map(narrow);
-    position(shop, u128::from_be_bytes(String::from_iter(letters).to_ascii_uppercase().suffix()))
+    let letters = code
+        .chars()
+        .filter(|letter| !" \t\r\n\u{a0}\u{3000}".contains(*letter))
+        .map(narrow);
+    position(
+        shop,
+        u128::from_be_bytes(String::from_iter(letters).to_ascii_uppercase().suffix()),
+    )
 }
 
 /// Adds a coupon, or replaces its terms. Earlier uses still count.
 pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupon) -> Outcome {
     let at = coupon_position(shop, &coupon.code);
     let is_code = is_text(&coupon.code, MAX_CODE) && at != coupon_position(shop, "");
-    require(context, is_code, "a coupon's code has 1 to 32 bytes, on one line")?;
-    let is_discount = matches!(coupon.discount, Discount::Amount(1..) | Discount::Share(1..=10_000));
-    require(context, is_discount, "a discount is above 0, and at most 100%")?;
+    require(
+        context,
+        is_code,
+        "a coupon's code has 1 to 32 bytes, on one line",
+    )?;
+    let is_discount = matches!(
+        coupon.discount,
+        Discount::Amount(1..) | Discount::Share(1..=10_000)
+    );
+    require(
+        context,
+        is_discount,
+        "a discount is above 0, and at most 100%",
+    )?;
     require(
         context,
         ![coupon.max_uses, coupon.per_buyer].contains(&Some(0)),
@@ -219,9 +259,20 @@ impl IssuedCoupon {
     /// Returns the discount on goods with this price.
     pub(super) fn discount(&self, goods: u64, at_ms: u64) -> Outcome<u64> {
         let Self { coupon, uses } = self;
-        ensure((coupon.from_ms..coupon.until_ms).contains(&at_ms), Error::InvalidCoupon)?;
-        ensure(coupon.max_uses.is_none_or(|max| *uses < max), Error::CouponUsed)?;
-        ensure(goods >= coupon.min_total, Error::CouponMinimum { minimum: in_point(&coupon.min_total) })?;
+        ensure(
+            (coupon.from_ms..coupon.until_ms).contains(&at_ms),
+            Error::InvalidCoupon,
+        )?;
+        ensure(
+            coupon.max_uses.is_none_or(|max| *uses < max),
+            Error::CouponUsed,
+        )?;
+        ensure(
+            goods >= coupon.min_total,
+            Error::CouponMinimum {
+                minimum: in_point(&coupon.min_total),
+            },
+        )?;
         Ok(match coupon.discount {
             Discount::Amount(units) => units.min(goods),
             Discount::Share(bps) => portion(goods, bps.into(), BPS),
@@ -242,8 +293,14 @@ pub(super) fn count_use(
     }
     let at = coupon_position(shop, code);
     let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
-    let own = context.get(&USES, &(at.0, person)).unwrap_or(0).saturating_add_signed(change);
-    ensure(change < 0 || issued.coupon.per_buyer.is_none_or(|max| own <= max), Error::CouponUsed)?;
+    let own = context
+        .get(&USES, &(at.0, person))
+        .unwrap_or(0)
+        .saturating_add_signed(change);
+    ensure(
+        change < 0 || issued.coupon.per_buyer.is_none_or(|max| own <= max),
+        Error::CouponUsed,
+    )?;
     issued.uses = issued.uses.saturating_add_signed(change);
     if own == 0 {
         context.delete(&USES, &(at.0, person))
@@ -254,6 +311,15 @@ pub(super) fn count_use(
     Ok(())
 }
 
-pub(super) fn coupons(state: Reader<'_>, shop: u32, after: Option<String>) -> Read<Vec<IssuedCoupon>> {
-    page_after(state, &COUPONS, shop, after.map(|code| coupon_position(shop, &code)))
+pub(super) fn coupons(
+    state: Reader<'_>,
+    shop: u32,
+    after: Option<String>,
+) -> Read<Vec<IssuedCoupon>> {
+    page_after(
+        state,
+        &COUPONS,
+        shop,
+        after.map(|code| coupon_position(shop, &code)),
+    )
 }

@@ -118,17 +118,29 @@ fn within(edition: u128) -> std::ops::RangeInclusive<u128> {
 pub(super) fn offer(context: &mut Context<'_, '_>, prices: ReportPrices) -> Outcome {
     let Member { id, account, .. } = provider(context, &context.sender)?;
     let is_rising = [prices.market, prices.category, prices.product, MAX_AMOUNT].is_sorted();
-    require(context, is_rising, "a finer level costs at least as much as a coarser one")?;
-    context.put(&PROVIDERS, &Position(id.into()), &DataProvider { account, prices });
+    require(
+        context,
+        is_rising,
+        "a finer level costs at least as much as a coarser one",
+    )?;
+    context.put(
+        &PROVIDERS,
+        &Position(id.into()),
+        &DataProvider { account, prices },
+    );
     Ok(())
 }
 
 fn admitted(state: &impl Source, account: &AccountId) -> Read<Option<Member>> {
-    let Some(member) = state.entry(&MEMBERS, account)?.filter(|member| member.status == Status::Active)
+    let Some(member) = state
+        .entry(&MEMBERS, account)?
+        .filter(|member| member.status == Status::Active)
     else {
         return Ok(None);
     };
-    Ok(state.entry(&DATA_PROVIDERS, &Position(member.id.into()))?.map(|_| member))
+    Ok(state
+        .entry(&DATA_PROVIDERS, &Position(member.id.into()))?
+        .map(|_| member))
 }
 
 fn provider(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
@@ -148,9 +160,24 @@ pub(super) fn share_sales(
 }
 
 /// Schedules the tally of an order that closes, because a long order needs the work of a whole action for it.
-pub(super) fn closed(context: &mut Context<'_, '_>, merchant: &AccountId, order: u64, buyer: AccountId) {
-    if let Some(Ok(member)) = context.get(&SHARING, merchant).map(|account| provider(context, &account)) {
-        context.schedule(context.time, encode(&Due::Tally { provider: member.id, order, buyer }));
+pub(super) fn closed(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    order: u64,
+    buyer: AccountId,
+) {
+    if let Some(Ok(member)) = context
+        .get(&SHARING, merchant)
+        .map(|account| provider(context, &account))
+    {
+        context.schedule(
+            context.time,
+            encode(&Due::Tally {
+                provider: member.id,
+                order,
+                buyer,
+            }),
+        );
     }
 }
 
@@ -159,25 +186,52 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
     let until_ms = period_end(context.time.0, length_ms);
     let at = edition(provider, until_ms);
     let mut edition = context.get(&EDITIONS, &Position(at)).unwrap_or_else(|| {
-        context.schedule(Time(after(context, &RETENTION)).plus(length_ms), encode(&Due::DropEdition(at)));
-        Edition { from_ms: until_ms.saturating_sub(length_ms), until_ms, ..Edition::default() }
+        context.schedule(
+            Time(after(context, &RETENTION)).plus(length_ms),
+            encode(&Due::DropEdition(at)),
+        );
+        Edition {
+            from_ms: until_ms.saturating_sub(length_ms),
+            until_ms,
+            ..Edition::default()
+        }
     });
     let buyer = u128::from_be_bytes((at, buyer).suffix()) as u32;
-    let lines = context.get(&LINES, &Position(order.into())).unwrap_or_default();
-    let charges = context.get(&CHARGES, &Position(order.into())).unwrap_or_default();
-    for (line, paid) in
-        lines.iter().zip(charges.shares(&lines, Line::kept)).filter(|(line, _)| line.kept() > 0)
+    let lines = context
+        .get(&LINES, &Position(order.into()))
+        .unwrap_or_default();
+    let charges = context
+        .get(&CHARGES, &Position(order.into()))
+        .unwrap_or_default();
+    for (line, paid) in lines
+        .iter()
+        .zip(charges.shares(&lines, Line::kept))
+        .filter(|(line, _)| line.kept() > 0)
     {
         let own = Position(at | u128::from(line.product));
         let (key, mut tally) = match context.get(&TALLIES, &own) {
             Some(known) => (own, known),
             None if edition.products < MAX_PRODUCTS => {
                 edition.products = edition.products.saturating_add(1);
-                (own, Turnover { category: line.category, ..Turnover::default() })
+                (
+                    own,
+                    Turnover {
+                        category: line.category,
+                        ..Turnover::default()
+                    },
+                )
             }
-            None => (Position(at), context.get(&TALLIES, &Position(at)).unwrap_or_default()),
+            None => (
+                Position(at),
+                context.get(&TALLIES, &Position(at)).unwrap_or_default(),
+            ),
         };
-        let sold = Turnover { category: 0, units: line.kept().into(), sales: paid, buyers: [buyer].into() };
+        let sold = Turnover {
+            category: 0,
+            units: line.kept().into(),
+            sales: paid,
+            buyers: [buyer].into(),
+        };
         tally.add(&sold);
         edition.total.add(&sold);
         context.put(&TALLIES, &key, &tally);
@@ -190,8 +244,12 @@ pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
     let tallies = context.scan(&TALLIES, within(at), PAGE);
     let licences = context.scan(&LICENCES, within(at), PAGE);
     context.delete(&EDITIONS, &Position(at));
-    tallies.iter().for_each(|(key, _)| context.delete(&TALLIES, key));
-    licences.iter().for_each(|(key, _)| context.delete(&LICENCES, key));
+    tallies
+        .iter()
+        .for_each(|(key, _)| context.delete(&TALLIES, key));
+    licences
+        .iter()
+        .for_each(|(key, _)| context.delete(&LICENCES, key));
     if tallies.len().max(licences.len()) == PAGE {
         context.schedule(context.time, encode(&Due::DropEdition(at)));
     }
@@ -206,11 +264,19 @@ pub(super) fn buy(
     detail: Detail,
     limit: u64,
 ) -> Outcome {
-    ensure(buyer.status == Status::Active, members::Error::MemberNotActive)?;
+    ensure(
+        buyer.status == Status::Active,
+        members::Error::MemberNotActive,
+    )?;
     let id = provider(context, seller)?.id;
-    let prices = context.get(&PROVIDERS, &Position(id.into())).ok_or(Error::NoReport)?.prices;
+    let prices = context
+        .get(&PROVIDERS, &Position(id.into()))
+        .ok_or(Error::NoReport)?
+        .prices;
     let at = edition(id, until_ms);
-    let has_group = context.get(&EDITIONS, &Position(at)).is_some_and(|found| found.total.is_group());
+    let has_group = context
+        .get(&EDITIONS, &Position(at))
+        .is_some_and(|found| found.total.is_group());
     ensure(has_group && until_ms <= context.time.0, Error::NoReport)?;
     let key = Position(at | u128::from(buyer.id));
     let paid = match context.get(&LICENCES, &key) {
@@ -227,7 +293,10 @@ pub(super) fn buy(
     pay_income(context, &payer, None, fee)?;
     growth::book(
         context,
-        [(*seller, Heading::ReportsSold, proceeds), (buyer.account, Heading::ReportsBought, price)],
+        [
+            (*seller, Heading::ReportsSold, proceeds),
+            (buyer.account, Heading::ReportsBought, price),
+        ],
     )?;
     growth::count_fee(context, *seller, Some(buyer.account), fee)
 }
@@ -246,7 +315,10 @@ pub(super) fn list(state: Reader<'_>) -> Read<Vec<DataProvider>> {
 
 fn bought(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Option<Detail>> {
     Ok(state
-        .get(&LICENCES, &Position(edition | u128::from(id_of(state, member)?)))?
+        .get(
+            &LICENCES,
+            &Position(edition | u128::from(id_of(state, member)?)),
+        )?
         .map(|(detail, _)| detail))
 }
 
@@ -258,10 +330,22 @@ pub(super) fn reports(
 ) -> Read<Vec<ProviderReport>> {
     let id = id_of(state, provider)?;
     let all = state.scan(&EDITIONS, edition(id, at_ms)..=edition(id, 0), MAX_EDITIONS)?;
-    let report = |(at, Edition { from_ms, until_ms, .. }): (Position, Edition)| {
-        Ok(ProviderReport { from_ms, until_ms, bought: bought(state, at.0, member)? })
+    let report = |(
+        at,
+        Edition {
+            from_ms, until_ms, ..
+        },
+    ): (Position, Edition)| {
+        Ok(ProviderReport {
+            from_ms,
+            until_ms,
+            bought: bought(state, at.0, member)?,
+        })
     };
-    all.into_iter().filter(|(_, found)| found.total.is_group()).map(report).collect()
+    all.into_iter()
+        .filter(|(_, found)| found.total.is_group())
+        .map(report)
+        .collect()
 }
 
 /// Sales by category and product. A 0 stands for all others.
@@ -269,13 +353,19 @@ type Cells = BTreeMap<(u64, u32), Turnover>;
 
 fn two_digits(figure: u64) -> u64 {
     let step = 10u64.pow(figure.max(10).ilog10().saturating_sub(1));
-    figure.saturating_add(step / 2).checked_div(step).unwrap_or(0).saturating_mul(step)
+    figure
+        .saturating_add(step / 2)
+        .checked_div(step)
+        .unwrap_or(0)
+        .saturating_mul(step)
 }
 
 /// Sums the cells that have the same new key.
 fn regroup(cells: Cells, key: impl Fn((u64, u32), &Turnover) -> (u64, u32)) -> Cells {
     let mut sums = Cells::new();
-    cells.iter().for_each(|(old, cell)| sums.entry(key(*old, cell)).or_default().add(cell));
+    cells
+        .iter()
+        .for_each(|(old, cell)| sums.entry(key(*old, cell)).or_default().add(cell));
     sums
 }
 
@@ -291,11 +381,24 @@ pub(super) fn read(
     if bought(state, at, member)? < Some(detail) || state.get(&EDITIONS, &Position(at))?.is_none() {
         return Ok(None);
     }
-    let tallies = state.scan(&TALLIES, within(at), MAX_PRODUCTS.saturating_add(1) as usize)?;
-    let mut cells =
-        Cells::from_iter(tallies.into_iter().map(|(key, tally)| ((tally.category, key.0 as u32), tally)));
-    cells = regroup(cells, |key, cell| if cell.is_group() { key } else { (key.0, 0) });
-    cells = regroup(cells, |key, cell| if cell.is_group() { key } else { (0, 0) });
+    let tallies = state.scan(
+        &TALLIES,
+        within(at),
+        MAX_PRODUCTS.saturating_add(1) as usize,
+    )?;
+    let mut cells = Cells::from_iter(
+        tallies
+            .into_iter()
+            .map(|(key, tally)| ((tally.category, key.0 as u32), tally)),
+    );
+    cells = regroup(
+        cells,
+        |key, cell| if cell.is_group() { key } else { (key.0, 0) },
+    );
+    cells = regroup(
+        cells,
+        |key, cell| if cell.is_group() { key } else { (0, 0) },
+    );
     cells.retain(|_, cell| cell.is_group());
     // Exact figures could be subtracted from those of a market report.
     cells
@@ -309,9 +412,18 @@ pub(super) fn read(
     });
     let mut rows = Vec::new();
     for ((category, product), Turnover { units, sales, .. }) in cells {
-        let category = state.get(&CATEGORIES, &Position(category.into()))?.map(|found| found.name);
-        let product = state.get(&PRODUCTS, &Position(product.into()))?.map(|found| found.details.name);
-        rows.push(ReportRow { category, product, units, sales });
+        let category = state
+            .get(&CATEGORIES, &Position(category.into()))?
+            .map(|found| found.name);
+        let product = state
+            .get(&PRODUCTS, &Position(product.into()))?
+            .map(|found| found.details.name);
+        rows.push(ReportRow {
+            category,
+            product,
+            units,
+            sales,
+        });
     }
     rows.sort_by_key(|row| std::cmp::Reverse(row.sales));
     Ok(Some(rows))

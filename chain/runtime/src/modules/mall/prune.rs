@@ -2,7 +2,9 @@
 
 use super::action::Due;
 use super::charges::CHARGES;
-use super::order::{HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop};
+use super::order::{
+    HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop,
+};
 use super::parameters::RETENTION;
 use super::trust;
 use crate::members;
@@ -19,20 +21,29 @@ pub(super) fn schedule(context: &mut Context<'_, '_>, order: u64) {
 pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
     let page = context.scan(&ORDERS, from.into()..=u64::MAX.into(), BATCH);
     for (_, order) in &page {
-        trust::adopt(context, members::member(context, &order.merchant)?.id, order);
+        trust::adopt(
+            context,
+            members::member(context, &order.merchant)?.id,
+            order,
+        );
         if order.deadline_ms.is_none() {
             schedule(context, order.id);
         }
     }
     if let Some((_, last)) = page.last().filter(|_| page.len() == BATCH) {
-        context.schedule(context.time, encode(&Due::Migrate(last.id.saturating_add(1))));
+        context.schedule(
+            context.time,
+            encode(&Due::Migrate(last.id.saturating_add(1))),
+        );
     }
     Ok(())
 }
 
 pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let at = Position(id.into());
-    let Some(order) = context.get(&ORDERS, &at) else { return Ok(()) };
+    let Some(order) = context.get(&ORDERS, &at) else {
+        return Ok(());
+    };
     let shop = members::member(context, &order.merchant)?.id;
     context.delete(&ORDERS, &at);
     context.delete(&LINES, &at);
@@ -41,6 +52,9 @@ pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     trust::pruned(context, shop, order.buyer)?;
     context.delete(&PURCHASES, &of_buyer(&order.buyer, id));
     context.delete(&SHOP_ORDERS, &of_shop(shop, id));
-    context.delete(&SALES, &of_sale(shop, order.history.last().map_or(0, |last| last.at_ms), id));
+    context.delete(
+        &SALES,
+        &of_sale(shop, order.history.last().map_or(0, |last| last.at_ms), id),
+    );
     Ok(())
 }

@@ -7,8 +7,8 @@ use super::index::Category;
 use super::inventory::{self, LocalStock, StockRecord};
 use super::notices::{self, OrderNotice};
 use super::order::{
-    DISPUTED, LINES, Line, MAX_NUMBER, OPEN, ORDERS, Order, OrderState, PURCHASES, SALES, SHOP_ORDERS,
-    of_buyer, of_sale, of_shop,
+    DISPUTED, LINES, Line, MAX_NUMBER, OPEN, ORDERS, Order, OrderState, PURCHASES, SALES,
+    SHOP_ORDERS, of_buyer, of_sale, of_shop,
 };
 use super::policy::{POLICIES, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing};
@@ -50,7 +50,9 @@ pub struct OrderDetails {
 impl OrderDetails {
     /// Returns the charges, also of an order from before protocol 4.
     pub fn charges(&self) -> Charges {
-        self.charges.clone().unwrap_or_else(|| Charges::plain(&self.order))
+        self.charges
+            .clone()
+            .unwrap_or_else(|| Charges::plain(&self.order))
     }
 }
 
@@ -66,7 +68,10 @@ pub enum Query {
     /// A product with its variants.
     Product { id: u32, at_ms: u64 },
     /// The variants with up to 1,400 SKUs of a shop, each null if it is not listed.
-    Variants { merchant: AccountId, skus: Vec<String> },
+    Variants {
+        merchant: AccountId,
+        skus: Vec<String>,
+    },
     /// Up to 24 products that match.
     Search(Search),
     /// The 100 largest categories.
@@ -74,7 +79,11 @@ pub enum Query {
     /// The products in the banner slots.
     Banners { at_ms: u64 },
     /// Up to 256 products of a shop with their stock, starting at an id.
-    Catalogue { merchant: AccountId, from: u32, at_ms: u64 },
+    Catalogue {
+        merchant: AccountId,
+        from: u32,
+        at_ms: u64,
+    },
     /// An order with its lines, if `party` is its buyer or its merchant. Auditors need no party.
     Order { id: u64, party: Option<AccountId> },
     /// An order with its lines, if it has been disputed.
@@ -82,12 +91,24 @@ pub enum Query {
     /// Up to 24 orders that wait for an arbiter, starting at a number.
     Disputes { from: u64 },
     /// Up to 24 orders of a buyer, newest first, below a number.
-    Purchases { buyer: AccountId, before: Option<u64> },
+    Purchases {
+        buyer: AccountId,
+        before: Option<u64>,
+    },
     /// Up to 24 orders of a shop, newest first, below a number.
-    Orders { merchant: AccountId, only_open: bool, before: Option<u64> },
+    Orders {
+        merchant: AccountId,
+        only_open: bool,
+        before: Option<u64>,
+    },
     /// Up to 256 orders of a shop that closed from `from_ms` until before `until_ms`, in order of closing. Of those
     /// that closed at `from_ms`, only numbers from `from_order` on count. The last response is empty.
-    Sales { merchant: AccountId, from_ms: u64, from_order: u64, until_ms: u64 },
+    Sales {
+        merchant: AccountId,
+        from_ms: u64,
+        from_order: u64,
+        until_ms: u64,
+    },
     /// The running and the open auction of a target.
     Auctions(Target),
     /// Up to 256 auctions in which a merchant has a bid.
@@ -99,25 +120,48 @@ pub enum Query {
     /// A shop's delivery methods, locations and conditions.
     Policy(AccountId),
     /// The list and sale prices of up to 1,400 SKUs of a shop, each null if it is not listed.
-    Pricing { merchant: AccountId, skus: Vec<String> },
+    Pricing {
+        merchant: AccountId,
+        skus: Vec<String>,
+    },
     /// What an order would cost.
-    Quote { merchant: AccountId, lines: Vec<Units>, choices: Choices, at_ms: u64 },
+    Quote {
+        merchant: AccountId,
+        lines: Vec<Units>,
+        choices: Choices,
+        at_ms: u64,
+    },
     /// Up to 256 coupons of a shop, after the one with a code.
-    Coupons { merchant: AccountId, after: Option<String> },
+    Coupons {
+        merchant: AccountId,
+        after: Option<String>,
+    },
     /// A shop's coupon, or null.
     Coupon { merchant: AccountId, code: String },
     /// The stock of up to 256 SKUs at each location that has had any.
-    Inventory { merchant: AccountId, skus: Vec<String> },
+    Inventory {
+        merchant: AccountId,
+        skus: Vec<String>,
+    },
     /// Up to 24 of a shop's last 1,024 stock records, newest first, below a number.
-    StockRecords { merchant: AccountId, before: Option<u64> },
+    StockRecords {
+        merchant: AccountId,
+        before: Option<u64>,
+    },
     /// A merchant's credit rating.
     ShopRating(AccountId),
     /// A buyer's credit rating.
     BuyerRating(AccountId),
     /// One customer of a shop, or null.
-    Customer { merchant: AccountId, buyer: AccountId },
+    Customer {
+        merchant: AccountId,
+        buyer: AccountId,
+    },
     /// Up to 256 customers of a shop, after an account.
-    Customers { merchant: AccountId, after: Option<AccountId> },
+    Customers {
+        merchant: AccountId,
+        after: Option<AccountId>,
+    },
     /// The last 256 changes since a time, newest first, of an account's 256 newest purchases and sales, and of its shop's
     /// 4,096 newest open orders.
     Notices { account: AccountId, since_ms: u64 },
@@ -126,9 +170,18 @@ pub enum Query {
     /// The provider with which a shop shares its sales, or null.
     Sharing(AccountId),
     /// A provider's reports on its last 24 periods with sales.
-    ProviderReports { provider: AccountId, member: AccountId, at_ms: u64 },
+    ProviderReports {
+        provider: AccountId,
+        member: AccountId,
+        at_ms: u64,
+    },
     /// The rows of a provider's report, or null if the member has not bought this level.
-    ProviderReport { provider: AccountId, member: AccountId, until_ms: u64, detail: Detail },
+    ProviderReport {
+        provider: AccountId,
+        member: AccountId,
+        until_ms: u64,
+        detail: Detail,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -167,18 +220,29 @@ pub(crate) enum Response {
 fn whole(state: Reader<'_>, id: u64) -> Result<Option<OrderDetails>, StateError> {
     let at = Position(id.into());
     let charges = state.get(&CHARGES, &at)?;
-    Ok(state.get(&ORDERS, &at)?.zip(state.get(&LINES, &at)?).map(|(order, lines)| OrderDetails {
-        order,
-        lines,
-        charges,
-    }))
+    Ok(state
+        .get(&ORDERS, &at)?
+        .zip(state.get(&LINES, &at)?)
+        .map(|(order, lines)| OrderDetails {
+            order,
+            lines,
+            charges,
+        }))
 }
 
 fn order_if(state: Reader<'_>, id: u64, is_visible: impl Fn(&Order) -> bool) -> Read<Response> {
-    Ok(Response::Order(whole(state, id)?.filter(|found| is_visible(&found.order)).map(Box::new)))
+    Ok(Response::Order(
+        whole(state, id)?
+            .filter(|found| is_visible(&found.order))
+            .map(Box::new),
+    ))
 }
 
-fn variants(state: Reader<'_>, merchant: AccountId, skus: Vec<String>) -> Read<Vec<Option<OfferedVariant>>> {
+fn variants(
+    state: Reader<'_>,
+    merchant: AccountId,
+    skus: Vec<String>,
+) -> Read<Vec<Option<OfferedVariant>>> {
     let policy = state.get(&POLICIES, &merchant)?.unwrap_or_default();
     skus.into_iter()
         .take(MAX_LINES)
@@ -193,14 +257,22 @@ fn orders(
     [first, last]: [Position; 2],
 ) -> Result<Vec<Order>, StateError> {
     let ids = page(state, index, first.0..=last.0, PAGE_SIZE)?;
-    ids.into_iter().filter_map(|id| state.get(&ORDERS, &Position(id.into())).transpose()).collect()
+    ids.into_iter()
+        .filter_map(|id| state.get(&ORDERS, &Position(id.into())).transpose())
+        .collect()
 }
 
 fn sales(state: Reader<'_>, [first, end]: [Position; 2]) -> Result<Vec<OrderDetails>, StateError> {
     let mut all = Vec::new();
     let mut lines = 0usize;
-    for id in if first < end { page(state, &SALES, first.0..=end.0, PAGE)? } else { Vec::new() } {
-        all.extend(whole(state, id)?.inspect(|order| lines = lines.saturating_add(order.lines.len())));
+    for id in if first < end {
+        page(state, &SALES, first.0..=end.0, PAGE)?
+    } else {
+        Vec::new()
+    } {
+        all.extend(
+            whole(state, id)?.inspect(|order| lines = lines.saturating_add(order.lines.len())),
+        );
         if lines >= MAX_SALES_LINES {
             break;
         }
@@ -238,25 +310,54 @@ impl ModuleQuery for Query {
             | Self::ShopRating(_)
             | Self::Providers
             | Self::Auctions(_) => Audience::Everyone,
-            Self::Catalogue { merchant: account, .. }
-            | Self::Order { party: Some(account), .. }
+            Self::Catalogue {
+                merchant: account, ..
+            }
+            | Self::Order {
+                party: Some(account),
+                ..
+            }
             | Self::Purchases { buyer: account, .. }
-            | Self::Orders { merchant: account, .. }
-            | Self::Sales { merchant: account, .. }
+            | Self::Orders {
+                merchant: account, ..
+            }
+            | Self::Sales {
+                merchant: account, ..
+            }
             | Self::Bids(account)
-            | Self::Coupons { merchant: account, .. }
-            | Self::Coupon { merchant: account, .. }
-            | Self::Inventory { merchant: account, .. }
-            | Self::StockRecords { merchant: account, .. }
-            | Self::Customer { merchant: account, .. }
-            | Self::Customers { merchant: account, .. }
+            | Self::Coupons {
+                merchant: account, ..
+            }
+            | Self::Coupon {
+                merchant: account, ..
+            }
+            | Self::Inventory {
+                merchant: account, ..
+            }
+            | Self::StockRecords {
+                merchant: account, ..
+            }
+            | Self::Customer {
+                merchant: account, ..
+            }
+            | Self::Customers {
+                merchant: account, ..
+            }
             | Self::BuyerRating(account)
             | Self::Sharing(account)
             | Self::Notices { account, .. }
-            | Self::ProviderReports { member: account, .. }
-            | Self::ProviderReport { member: account, .. }
-            | Self::Reports { merchant: account, .. }
-            | Self::Report { merchant: account, .. } => Audience::Account(account),
+            | Self::ProviderReports {
+                member: account, ..
+            }
+            | Self::ProviderReport {
+                member: account, ..
+            }
+            | Self::Reports {
+                merchant: account, ..
+            }
+            | Self::Report {
+                merchant: account, ..
+            } => Audience::Account(account),
             Self::Dispute(_) | Self::Disputes { .. } => Audience::Governance,
             Self::Order { party: None, .. } => Audience::Auditors,
         }
@@ -264,62 +365,122 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         // No member has the id 0, and no order the number 0.
-        let member =
-            |merchant| Ok::<_, StateError>(state.get(&MEMBERS, &merchant)?.map_or(0, |member| member.id));
-        let below = |before: Option<u64>| [before.map_or(MAX_NUMBER, |before| before.saturating_sub(1)), 0];
+        let member = |merchant| {
+            Ok::<_, StateError>(
+                state
+                    .get(&MEMBERS, &merchant)?
+                    .map_or(0, |member| member.id),
+            )
+        };
+        let below = |before: Option<u64>| {
+            [
+                before.map_or(MAX_NUMBER, |before| before.saturating_sub(1)),
+                0,
+            ]
+        };
         Ok(match self {
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
-            Self::Product { id, at_ms } => Response::Product(Shelf::new(state, at_ms).offer(id, false)?),
-            Self::Variants { merchant, skus } => Response::Variants(variants(state, merchant, skus)?),
+            Self::Product { id, at_ms } => {
+                Response::Product(Shelf::new(state, at_ms).offer(id, false)?)
+            }
+            Self::Variants { merchant, skus } => {
+                Response::Variants(variants(state, merchant, skus)?)
+            }
             Self::Search(search) => Response::Results(search.run(state, &state)?),
             Self::Categories => Response::Categories(storefront::categories(state)?),
             Self::Banners { at_ms } => {
                 Response::Offers(storefront::advertised(state, &[Target::Banner], at_ms)?)
             }
-            Self::Catalogue { merchant, from, at_ms } => {
-                let ids = page(state, &CATALOGUES, positions(member(merchant)?, from.into()), PAGE)?;
+            Self::Catalogue {
+                merchant,
+                from,
+                at_ms,
+            } => {
+                let ids = page(
+                    state,
+                    &CATALOGUES,
+                    positions(member(merchant)?, from.into()),
+                    PAGE,
+                )?;
                 let mut shelf = Shelf::new(state, at_ms);
-                let all = ids.into_iter().filter_map(|id| shelf.offer(id, true).transpose());
+                let all = ids
+                    .into_iter()
+                    .filter_map(|id| shelf.offer(id, true).transpose());
                 Response::Offers(all.collect::<Result<_, _>>()?)
             }
             Self::Order { id, party } => order_if(state, id, |order| {
                 party.is_none_or(|party| [order.buyer, order.merchant].contains(&party))
             })?,
-            Self::Dispute(id) => {
-                order_if(state, id, |order| order.entered_ms(OrderState::Disputed).is_some())?
-            }
-            Self::Disputes { from } => {
-                Response::Orders(orders(state, &DISPUTED, [from, u64::MAX].map(|id| Position(id.into())))?)
-            }
+            Self::Dispute(id) => order_if(state, id, |order| {
+                order.entered_ms(OrderState::Disputed).is_some()
+            })?,
+            Self::Disputes { from } => Response::Orders(orders(
+                state,
+                &DISPUTED,
+                [from, u64::MAX].map(|id| Position(id.into())),
+            )?),
             Self::Purchases { buyer, before } => {
-                let mut all = orders(state, &PURCHASES, below(before).map(|id| of_buyer(&buyer, id)))?;
+                let mut all = orders(
+                    state,
+                    &PURCHASES,
+                    below(before).map(|id| of_buyer(&buyer, id)),
+                )?;
                 // The index has only a prefix of the buyer's id.
                 all.retain(|order| order.buyer == buyer);
                 Response::Orders(all)
             }
-            Self::Orders { merchant, only_open, before } => {
+            Self::Orders {
+                merchant,
+                only_open,
+                before,
+            } => {
                 let member = member(merchant)?;
                 let index = if only_open { OPEN } else { SHOP_ORDERS };
-                Response::Orders(orders(state, &index, below(before).map(|id| of_shop(member, id)))?)
+                Response::Orders(orders(
+                    state,
+                    &index,
+                    below(before).map(|id| of_shop(member, id)),
+                )?)
             }
-            Self::Sales { merchant, from_ms, from_order, until_ms } => {
+            Self::Sales {
+                merchant,
+                from_ms,
+                from_order,
+                until_ms,
+            } => {
                 let member = member(merchant)?;
                 Response::Sales(sales(
                     state,
-                    [of_sale(member, from_ms, from_order), of_sale(member, until_ms, 0)],
+                    [
+                        of_sale(member, from_ms, from_order),
+                        of_sale(member, until_ms, 0),
+                    ],
                 )?)
             }
             Self::Auctions(target) => Response::Auctions(
                 ads::normalised(&target, state.protocol()?.0)
                     .map_or(Ok(Vec::new()), |target| ads::of_target(state, &target))?,
             ),
-            Self::Policy(merchant) => Response::Policy(state.get(&POLICIES, &merchant)?.unwrap_or_default()),
+            Self::Policy(merchant) => {
+                Response::Policy(state.get(&POLICIES, &merchant)?.unwrap_or_default())
+            }
             Self::Pricing { merchant, skus } => {
-                let all = skus.into_iter().take(MAX_LINES).map(|sku| Pricing::of(&state, &(merchant, sku)));
+                let all = skus
+                    .into_iter()
+                    .take(MAX_LINES)
+                    .map(|sku| Pricing::of(&state, &(merchant, sku)));
                 Response::Pricing(all.collect::<Read<_>>()?)
             }
-            Self::Quote { merchant, lines, choices, at_ms } => {
-                let lines = lines.into_iter().take(MAX_LINES).map(|line| (line.sku, line.quantity));
+            Self::Quote {
+                merchant,
+                lines,
+                choices,
+                at_ms,
+            } => {
+                let lines = lines
+                    .into_iter()
+                    .take(MAX_LINES)
+                    .map(|line| (line.sku, line.quantity));
                 Response::Quote(Basket::read(&state, merchant, lines, choices)?.quote(at_ms))
             }
             Self::Coupon { merchant, code } => {
@@ -334,7 +495,9 @@ impl ModuleQuery for Query {
             Self::StockRecords { merchant, before } => {
                 Response::StockRecords(inventory::records(state, member(merchant)?, before)?)
             }
-            Self::ShopRating(merchant) => Response::Rating(CreditRating::of_shop(state, &merchant)?),
+            Self::ShopRating(merchant) => {
+                Response::Rating(CreditRating::of_shop(state, &merchant)?)
+            }
             Self::BuyerRating(buyer) => Response::Rating(CreditRating::of_buyer(state, &buyer)?),
             Self::Customer { merchant, buyer } => {
                 Response::Customer(trust::customer(state, member(merchant)?, buyer)?)
@@ -347,14 +510,23 @@ impl ModuleQuery for Query {
             }
             Self::Providers => Response::Providers(providers::list(state)?),
             Self::Sharing(merchant) => Response::Sharing(state.get(&SHARING, &merchant)?),
-            Self::ProviderReports { provider, member, at_ms } => {
-                Response::ProviderReports(providers::reports(state, &provider, &member, at_ms)?)
-            }
-            Self::ProviderReport { provider, member, until_ms, detail } => {
-                Response::ProviderReport(providers::read(state, &provider, &member, until_ms, detail)?)
-            }
+            Self::ProviderReports {
+                provider,
+                member,
+                at_ms,
+            } => Response::ProviderReports(providers::reports(state, &provider, &member, at_ms)?),
+            Self::ProviderReport {
+                provider,
+                member,
+                until_ms,
+                detail,
+            } => Response::ProviderReport(providers::read(
+                state, &provider, &member, until_ms, detail,
+            )?),
             Self::Bids(merchant) => Response::Auctions(ads::of_member(state, member(merchant)?)?),
-            Self::Reports { merchant, at_ms } => Response::Reports(reports::list(state, merchant, at_ms)?),
+            Self::Reports { merchant, at_ms } => {
+                Response::Reports(reports::list(state, merchant, at_ms)?)
+            }
             Self::Report { merchant, until_ms } => {
                 Response::Report(reports::read(state, merchant, until_ms)?)
             }

@@ -72,22 +72,34 @@ fn group_key(until_ms: u64, category: u64) -> u128 {
 }
 
 /// Adds the lines of an order that closes.
-pub(super) fn count(context: &mut Context<'_, '_>, buyer: &AccountId, lines: &[Line], charges: &Charges) {
+pub(super) fn count(
+    context: &mut Context<'_, '_>,
+    buyer: &AccountId,
+    lines: &[Line],
+    charges: &Charges,
+) {
     let length_ms = context.parameter(&REPORT_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
     let mut categories = BTreeMap::<u64, (u64, u64)>::new();
-    for (line, paid) in
-        lines.iter().zip(charges.shares(lines, Line::kept)).filter(|(line, _)| line.kept() > 0)
+    for (line, paid) in lines
+        .iter()
+        .zip(charges.shares(lines, Line::kept))
+        .filter(|(line, _)| line.kept() > 0)
     {
         let (units, sales) = categories.entry(line.category).or_default();
-        (*units, *sales) = (units.saturating_add(line.kept().into()), sales.saturating_add(paid));
+        (*units, *sales) = (
+            units.saturating_add(line.kept().into()),
+            sales.saturating_add(paid),
+        );
     }
     let mut has_group = false;
     for (category, (units, sales)) in categories {
         let at = group_key(until_ms, category);
         let mut totals = context.get(&TOTALS, &Position(at)).unwrap_or_default();
-        (totals.units, totals.sales) =
-            (totals.units.saturating_add(units), totals.sales.saturating_add(sales));
+        (totals.units, totals.sales) = (
+            totals.units.saturating_add(units),
+            totals.sales.saturating_add(sales),
+        );
         if context.get(&COUNTED, &(at, *buyer)).is_none() {
             context.put(&COUNTED, &(at, *buyer), &());
             totals.buyers = totals.buyers.saturating_add(1);
@@ -99,12 +111,21 @@ pub(super) fn count(context: &mut Context<'_, '_>, buyer: &AccountId, lines: &[L
         context.put(&TOTALS, &Position(at), &totals);
     }
     if has_group {
-        context.put(&PERIODS, &Position((!until_ms).into()), &(until_ms.saturating_sub(length_ms), until_ms));
+        context.put(
+            &PERIODS,
+            &Position((!until_ms).into()),
+            &(until_ms.saturating_sub(length_ms), until_ms),
+        );
     }
 }
 
 /// Buys a report. Buying it again costs nothing.
-pub(super) fn buy(context: &mut Context<'_, '_>, merchant: &Member, until_ms: u64, limit: u64) -> Outcome {
+pub(super) fn buy(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    until_ms: u64,
+    limit: u64,
+) -> Outcome {
     merchant.check(Role::Merchant)?;
     let key = (merchant.account, until_ms);
     let payer = context.sender;
@@ -112,7 +133,11 @@ pub(super) fn buy(context: &mut Context<'_, '_>, merchant: &Member, until_ms: u6
         .get(&PERIODS, &Position((!until_ms).into()))
         .filter(|_| until_ms <= context.time.0)
         .ok_or(Error::NoReport)?;
-    let price = if context.get(&OWNED, &key).is_some() { 0 } else { context.parameter(&REPORT_PRICE) };
+    let price = if context.get(&OWNED, &key).is_some() {
+        0
+    } else {
+        context.parameter(&REPORT_PRICE)
+    };
     ensure(price <= limit, Error::TermsChanged)?;
     context.put(&OWNED, &key, &());
     growth::book(context, [(merchant.account, Heading::ReportsBought, price)])?;
@@ -120,7 +145,11 @@ pub(super) fn buy(context: &mut Context<'_, '_>, merchant: &Member, until_ms: u6
 }
 
 /// Returns the newest reports that have ended by a time.
-pub(super) fn list(state: Reader<'_>, merchant: AccountId, at_ms: u64) -> Result<Vec<Report>, StateError> {
+pub(super) fn list(
+    state: Reader<'_>,
+    merchant: AccountId,
+    at_ms: u64,
+) -> Result<Vec<Report>, StateError> {
     let price = state.module_parameter(&REPORT_PRICE)?.0;
     let report = |(from_ms, until_ms)| {
         Ok(Report {
@@ -130,7 +159,15 @@ pub(super) fn list(state: Reader<'_>, merchant: AccountId, at_ms: u64) -> Result
             is_bought: state.get(&OWNED, &(merchant, until_ms))?.is_some(),
         })
     };
-    page(state, &PERIODS, (!at_ms).into()..=u64::MAX.into(), MAX_REPORTS)?.into_iter().map(report).collect()
+    page(
+        state,
+        &PERIODS,
+        (!at_ms).into()..=u64::MAX.into(),
+        MAX_REPORTS,
+    )?
+    .into_iter()
+    .map(report)
+    .collect()
 }
 
 /// Returns a report's groups with the highest sales first, or `None` if the merchant has not bought it.
@@ -143,14 +180,29 @@ pub(super) fn read(
         return Ok(None);
     }
     let mut groups = Vec::new();
-    for (at, ()) in state.scan(&GROUPS, group_key(until_ms, 0)..=group_key(until_ms, u64::MAX), MAX_GROUPS)? {
-        let found = state.get(&CATEGORIES, &Position((at.0 as u64).into()))?.zip(state.get(&TOTALS, &at)?);
-        groups.extend(found.map(|(category, Totals { buyers, units, sales })| Group {
-            category: category.name,
-            buyers,
-            units,
-            sales,
-        }));
+    for (at, ()) in state.scan(
+        &GROUPS,
+        group_key(until_ms, 0)..=group_key(until_ms, u64::MAX),
+        MAX_GROUPS,
+    )? {
+        let found = state
+            .get(&CATEGORIES, &Position((at.0 as u64).into()))?
+            .zip(state.get(&TOTALS, &at)?);
+        groups.extend(found.map(
+            |(
+                category,
+                Totals {
+                    buyers,
+                    units,
+                    sales,
+                },
+            )| Group {
+                category: category.name,
+                buyers,
+                units,
+                sales,
+            },
+        ));
     }
     groups.sort_by_key(|group| std::cmp::Reverse(group.sales));
     Ok(Some(groups))

@@ -30,6 +30,9 @@ pub const PAGE_SIZE: usize = 24;
 /// Returns the end of the period that contains `now_ms`. Periods of a week start on Monday at 00:00 UTC.
 pub(super) fn period_end(now_ms: u64, length_ms: u64) -> u64 {
     // The Unix epoch was a Thursday.
-    let elapsed = now_ms.saturating_add(3 * DAY_MS).checked_rem(length_ms).unwrap_or(0);
+    let elapsed = now_ms
+        .saturating_add(3 * DAY_MS)
+        .checked_rem(length_ms)
+        .unwrap_or(0);
     now_ms.saturating_add(length_ms).saturating_sub(elapsed)
 }

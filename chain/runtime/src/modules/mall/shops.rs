@@ -27,8 +27,15 @@ pub(super) fn trading(context: &Context<'_, '_>, merchant: &Member) -> Outcome<S
 }
 
 /// Like [`trading`], for queries.
-pub(super) fn is_trading(state: Reader<'_>, merchant: &AccountId, at_ms: u64) -> Result<bool, StateError> {
-    let Some((shop, member)) = state.get(&SHOPS, merchant)?.zip(state.get(&MEMBERS, merchant)?) else {
+pub(super) fn is_trading(
+    state: Reader<'_>,
+    merchant: &AccountId,
+    at_ms: u64,
+) -> Result<bool, StateError> {
+    let Some((shop, member)) = state
+        .get(&SHOPS, merchant)?
+        .zip(state.get(&MEMBERS, merchant)?)
+    else {
         return Ok(false);
     };
     let deposit = state.get(&DEPOSITS, &Position(member.id.into()))?;
@@ -40,10 +47,21 @@ pub(super) fn is_trading(state: Reader<'_>, merchant: &AccountId, at_ms: u64) ->
 pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
     let merchant = context.sender;
     check_standing(context, &members::member(context, &merchant)?)?;
-    require(context, terms.referral_bps <= 5000, "a referral commission is at most 50%")?;
+    require(
+        context,
+        terms.referral_bps <= 5000,
+        "a referral commission is at most 50%",
+    )?;
     let bucket = &terms.address_bucket;
-    let is_name = bucket.len() <= 64 && bucket.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/');
-    require(context, is_name, "the bucket for addresses is not a bucket's name")?;
+    let is_name = bucket.len() <= 64
+        && bucket
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && byte != b'/');
+    require(
+        context,
+        is_name,
+        "the bucket for addresses is not a bucket's name",
+    )?;
     if terms.earn > 0 {
         program(context, &merchant)?;
     }
@@ -51,13 +69,32 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
         load(context, &merchant).map_or((0, Ratings::default()), |shop| (shop.stake, shop.ratings));
     let stake = staked.max(context.parameter(&STAKE));
     let pot = context.pot(STAKES);
-    pay(context, &merchant, &pot, point(context)?, stake.saturating_sub(staked))?;
-    context.put(&SHOPS, &merchant, &Shop { merchant, is_open: true, stake, terms, ratings });
+    pay(
+        context,
+        &merchant,
+        &pot,
+        point(context)?,
+        stake.saturating_sub(staked),
+    )?;
+    context.put(
+        &SHOPS,
+        &merchant,
+        &Shop {
+            merchant,
+            is_open: true,
+            stake,
+            terms,
+            ratings,
+        },
+    );
     Ok(())
 }
 
 pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
-    let shop = Shop { is_open: false, ..load(context, &context.sender)? };
+    let shop = Shop {
+        is_open: false,
+        ..load(context, &context.sender)?
+    };
     context.put(&SHOPS, &shop.merchant, &shop);
     Ok(())
 }
@@ -66,10 +103,21 @@ pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
     let shop = load(context, &context.sender)?;
     let member = members::member(context, &context.sender)?;
     member.check_not_suspended()?;
-    ensure(context.scan(&OPEN, positions(member.id, 0), 1).is_empty(), Error::OpenOrders)?;
+    ensure(
+        context.scan(&OPEN, positions(member.id, 0), 1).is_empty(),
+        Error::OpenOrders,
+    )?;
     let pot = context.pot(STAKES);
     pay(context, &pot, &shop.merchant, point(context)?, shop.stake)?;
-    context.put(&SHOPS, &member.account, &Shop { is_open: false, stake: 0, ..shop });
+    context.put(
+        &SHOPS,
+        &member.account,
+        &Shop {
+            is_open: false,
+            stake: 0,
+            ..shop
+        },
+    );
     Ok(())
 }
 
@@ -77,14 +125,27 @@ pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
 pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
     let shop = load(context, merchant)?;
     let pot = context.pot(STAKES);
-    require(context, units <= shop.stake, "the penalty exceeds the shop's stake")?;
-    context.put(&SHOPS, merchant, &Shop { stake: shop.stake.saturating_sub(units), ..shop });
+    require(
+        context,
+        units <= shop.stake,
+        "the penalty exceeds the shop's stake",
+    )?;
+    context.put(
+        &SHOPS,
+        merchant,
+        &Shop {
+            stake: shop.stake.saturating_sub(units),
+            ..shop
+        },
+    );
     pay_income(context, &pot, None, units)
 }
 
 /// Gives a shop its new address key. Without one, a shop that takes addresses closes until it opens again.
 pub(super) fn replace_key(context: &mut Context<'_, '_>, notice: &crate::keys::KeyReplaced) {
-    let Ok(mut shop) = load(context, &notice.account) else { return };
+    let Ok(mut shop) = load(context, &notice.account) else {
+        return;
+    };
     shop.terms.address_key = notice.address_key.unwrap_or_default();
     shop.is_open &= notice.address_key.is_some() || shop.terms.address_bucket.is_empty();
     // The terms may be those of a thief.

@@ -39,7 +39,9 @@ pub struct Terms {
 }
 
 /// The stars that buyers have given.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Ratings {
     /// Number of ratings.
     pub count: u64,
@@ -56,7 +58,10 @@ impl Ratings {
     }
 
     pub(super) fn with(self, stars: u8) -> Self {
-        Self { count: self.count.saturating_add(1), stars: self.stars.saturating_add(stars.into()) }
+        Self {
+            count: self.count.saturating_add(1),
+            stars: self.stars.saturating_add(stars.into()),
+        }
     }
 }
 
@@ -122,7 +127,9 @@ pub struct Product {
 }
 
 /// The units of a variant. `available`, `reserved` and `sold` always sum to `received`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Stock {
     /// What the merchant has added, less what it has written off.
     pub received: u64,
@@ -142,12 +149,20 @@ impl Stock {
 
     /// Adds or writes off units, so that this many are available.
     pub(super) fn set_available(&mut self, units: u64) {
-        self.received = self.received.saturating_sub(self.available).saturating_add(units);
+        self.received = self
+            .received
+            .saturating_sub(self.available)
+            .saturating_add(units);
         self.available = units;
     }
 
     /// Records a count in the warehouse. Reserved units stay reserved, even if the count is lower.
-    pub(super) fn count(&mut self, context: &mut Context<'_, '_>, key: &(AccountId, String), on_hand: u32) {
+    pub(super) fn count(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        key: &(AccountId, String),
+        on_hand: u32,
+    ) {
         self.set_available(u64::from(on_hand).saturating_sub(self.reserved));
         if context.protocol() >= 4 {
             set_missing(context, key, self.reserved.saturating_sub(on_hand.into()));
@@ -155,11 +170,19 @@ impl Stock {
     }
 
     /// Uses the units that have become available for the reservations that lack theirs.
-    pub(super) fn cover_missing(&mut self, context: &mut Context<'_, '_>, key: &(AccountId, String)) {
+    pub(super) fn cover_missing(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        key: &(AccountId, String),
+    ) {
         if context.protocol() >= 4
             && let Some(missing) = context.get(&MISSING, key)
         {
-            set_missing(context, key, missing.saturating_sub(self.available).min(self.reserved));
+            set_missing(
+                context,
+                key,
+                missing.saturating_sub(self.available).min(self.reserved),
+            );
             self.set_available(self.available.saturating_sub(missing));
         }
     }
@@ -180,13 +203,20 @@ pub(super) struct Item {
 }
 
 fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: u64) {
-    if units == 0 { context.delete(&MISSING, key) } else { context.put(&MISSING, key, &units) }
+    if units == 0 {
+        context.delete(&MISSING, key)
+    } else {
+        context.put(&MISSING, key, &units)
+    }
 }
 
 /// Returns a variant that is for sale.
 pub(super) fn listed(context: &mut Context<'_, '_>, key: &(AccountId, String)) -> Outcome<Item> {
     let item = context.get(&ITEMS, key).filter(|item| item.is_listed);
     item.ok_or_else(|| {
-        context.reject(Error::NotForSale.into(), format!("the shop does not sell the SKU {:?}", key.1))
+        context.reject(
+            Error::NotForSale.into(),
+            format!("the shop does not sell the SKU {:?}", key.1),
+        )
     })
 }

@@ -3,7 +3,9 @@
 use super::action::{Step, Units};
 use super::error::Error;
 use super::escrow::{Escrow, shift};
-use super::order::OrderState::{self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped};
+use super::order::OrderState::{
+    self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped,
+};
 use super::parameters::{ARBITRATION, DELIVERY, REFUND, SHIP};
 use super::state::{SHOPS, Shop};
 use super::{catalogue, index, place, shops, trust};
@@ -32,7 +34,10 @@ impl Step {
         match (self, state) {
             (Self::Accept, Placed)
             | (Self::Refund { .. }, Disputed)
-            | (Self::RefundAll { .. }, Placed | Accepted | Shipped | Received | Returning | Disputed)
+            | (
+                Self::RefundAll { .. },
+                Placed | Accepted | Shipped | Received | Returning | Disputed,
+            )
             | (Self::Reject { .. }, Placed | Accepted)
             | (Self::Ship { .. }, Accepted)
             | (Self::Refund { .. } | Self::Dispute { .. }, Returning) => Some(Party::Merchant),
@@ -84,10 +89,17 @@ impl Escrow<'_, '_, '_> {
         // A staff post does not disqualify an arbiter, because a merchant can give one to any account.
         let is_arbiter = order.entered_ms(Disputed).is_some()
             && ![Some(order.buyer), Some(order.merchant), order.referrer].contains(&Some(sender))
-            && self.handling.second_level.is_none_or(|(account, _)| account != sender)
+            && self
+                .handling
+                .second_level
+                .is_none_or(|(account, _)| account != sender)
             && members::active(context, &sender, Role::Arbiter).is_ok();
         // A simulation must not reveal the order's state to anyone else.
-        if !(sender == order.buyer || is_arbiter || is_staff(Right::Till) || is_staff(Right::Finance)) {
+        if !(sender == order.buyer
+            || is_arbiter
+            || is_staff(Right::Till)
+            || is_staff(Right::Finance))
+        {
             return Err(Error::NotParty.into());
         }
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
@@ -95,17 +107,25 @@ impl Escrow<'_, '_, '_> {
         let Some(party) = step.party(order.state).filter(|_| is_known) else {
             return Err(context.reject(
                 Error::WrongState.into(),
-                format!("order {} is {state}, so {}", order.id, next_steps(order.state)),
+                format!(
+                    "order {} is {state}, so {}",
+                    order.id,
+                    next_steps(order.state)
+                ),
             ));
         };
         // A member of staff that buys from the shop must not decide on its own order.
         let acts_for_shop = |right| sender != order.buyer && is_staff(right);
         let (may, who) = match party {
             Party::Buyer => (sender == order.buyer, "its buyer"),
-            Party::Merchant if is_refund || order.state == Returning => {
-                (acts_for_shop(Right::Finance), "its merchant or the merchant's finance staff")
-            }
-            Party::Merchant => (acts_for_shop(Right::Till), "its merchant or the merchant's till staff"),
+            Party::Merchant if is_refund || order.state == Returning => (
+                acts_for_shop(Right::Finance),
+                "its merchant or the merchant's finance staff",
+            ),
+            Party::Merchant => (
+                acts_for_shop(Right::Till),
+                "its merchant or the merchant's till staff",
+            ),
             Party::Arbiter => (is_arbiter, "an arbiter that is not a party"),
         };
         if !may {
@@ -115,7 +135,10 @@ impl Escrow<'_, '_, '_> {
             ));
         }
         // The default outcome can wait behind other scheduled actions, but the deadline still holds.
-        if order.deadline_ms.is_some_and(|at_ms| at_ms <= context.time.0) {
+        if order
+            .deadline_ms
+            .is_some_and(|at_ms| at_ms <= context.time.0)
+        {
             Err(Error::WrongState.into())
         } else {
             Ok(())
@@ -123,26 +146,51 @@ impl Escrow<'_, '_, '_> {
     }
 
     fn announce_return(&mut self, units: Vec<Units>) -> Outcome {
-        let Self { context, order, lines, .. } = self;
-        let returns = order.history.iter().filter(|change| change.state == Returning).count();
-        require(context, returns < MAX_RETURNS, "an order has at most 8 returns")?;
-        let mut requested = if units.is_empty() { None } else { Some(place::merged(context, units)?) };
+        let Self {
+            context,
+            order,
+            lines,
+            ..
+        } = self;
+        let returns = order
+            .history
+            .iter()
+            .filter(|change| change.state == Returning)
+            .count();
+        require(
+            context,
+            returns < MAX_RETURNS,
+            "an order has at most 8 returns",
+        )?;
+        let mut requested = if units.is_empty() {
+            None
+        } else {
+            Some(place::merged(context, units)?)
+        };
         for line in lines.iter_mut() {
-            let is_in_time = order.return_by_ms(line).is_some_and(|by_ms| context.time.0 < by_ms);
+            let is_in_time = order
+                .return_by_ms(line)
+                .is_some_and(|by_ms| context.time.0 < by_ms);
             let allowed = if is_in_time { line.kept() } else { 0 };
-            line.returning = requested.as_mut().map_or(allowed, |all| all.remove(&line.sku).unwrap_or(0));
+            line.returning = requested
+                .as_mut()
+                .map_or(allowed, |all| all.remove(&line.sku).unwrap_or(0));
             if line.returning > allowed {
                 let reason = match is_in_time {
-                    true => format!("the order has only {allowed} of {:?} left to return", line.sku),
+                    true => format!(
+                        "the order has only {allowed} of {:?} left to return",
+                        line.sku
+                    ),
                     false => format!("the return period of {:?} has ended", line.sku),
                 };
                 return Err(context.reject(Error::NotReturnable.into(), reason));
             }
         }
         match requested.and_then(|mut rest| rest.pop_first()) {
-            Some((sku, _)) => {
-                Err(context.reject(Error::NotReturnable.into(), format!("the order has no {sku:?}")))
-            }
+            Some((sku, _)) => Err(context.reject(
+                Error::NotReturnable.into(),
+                format!("the order has no {sku:?}"),
+            )),
             None => Ok(()),
         }
     }
@@ -159,27 +207,50 @@ impl Escrow<'_, '_, '_> {
 
     fn rule(&mut self, refund: u64, penalty: u64) -> Outcome {
         let kept = self.order.kept();
-        let rule = format!("a refund and a penalty are each at most the {} in escrow", in_point(&kept));
+        let rule = format!(
+            "a refund and a penalty are each at most the {} in escrow",
+            in_point(&kept)
+        );
         require(self.context, refund.max(penalty) <= kept, &rule)?;
         shops::penalise(self.context, &self.order.merchant, penalty)?;
-        let disputed =
-            Some(self.charges.pending_refund(&self.lines)).filter(|units| *units > 0).unwrap_or(kept);
+        let disputed = Some(self.charges.pending_refund(&self.lines))
+            .filter(|units| *units > 0)
+            .unwrap_or(kept);
         let loser = match refund {
-            _ if penalty > 0 || refund > disputed / 2 => Some((trust::OF_SHOPS, self.order.merchant)),
+            _ if penalty > 0 || refund > disputed / 2 => {
+                Some((trust::OF_SHOPS, self.order.merchant))
+            }
             0 if disputed > 0 => Some((trust::OF_BUYERS, self.order.buyer)),
             _ => None,
         };
         if let Some((table, loser)) = loser.filter(|_| self.context.protocol() >= 4) {
-            trust::count(self.context, &table, &loser, |conduct| &mut conduct.lost_disputes);
+            trust::count(self.context, &table, &loser, |conduct| {
+                &mut conduct.lost_disputes
+            });
         }
         self.refund(refund)
     }
 
     fn rate(&mut self, sku: &str, stars: u8) -> Outcome {
-        let Self { context, order, lines, .. } = self;
-        require(context, (1..=5).contains(&stars), "a rating has 1 to 5 stars")?;
-        let Some(id) = lines.iter().find(|line| line.sku == sku).map(|line| line.product) else {
-            return Err(context.reject(Code::OutOfBounds, format!("the order has no {sku:?}")).into());
+        let Self {
+            context,
+            order,
+            lines,
+            ..
+        } = self;
+        require(
+            context,
+            (1..=5).contains(&stars),
+            "a rating has 1 to 5 stars",
+        )?;
+        let Some(id) = lines
+            .iter()
+            .find(|line| line.sku == sku)
+            .map(|line| line.product)
+        else {
+            return Err(context
+                .reject(Code::OutOfBounds, format!("the order has no {sku:?}"))
+                .into());
         };
         for line in lines.iter_mut().filter(|line| line.product == id) {
             ensure(line.stars.replace(stars).is_none(), Error::AlreadyRated)?;
@@ -188,7 +259,14 @@ impl Escrow<'_, '_, '_> {
         let shop = shops::load(context, &order.merchant)?;
         product.ratings = product.ratings.with(stars);
         index::save(context, &product);
-        context.put(&SHOPS, &order.merchant, &Shop { ratings: shop.ratings.with(stars), ..shop });
+        context.put(
+            &SHOPS,
+            &order.merchant,
+            &Shop {
+                ratings: shop.ratings.with(stars),
+                ..shop
+            },
+        );
         Ok(())
     }
 }
@@ -198,10 +276,16 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
     let note = step.note().to_string();
     let is_optional = !matches!(step, Step::Dispute { .. } | Step::Rule { .. });
     let rule = "a reason or a tracking number has 1 to 256 bytes, on one line";
-    require(escrow.context, is_optional && note.is_empty() || is_text(&note, MAX_MEMO), rule)?;
+    require(
+        escrow.context,
+        is_optional && note.is_empty() || is_text(&note, MAX_MEMO),
+        rule,
+    )?;
     let has_return = escrow.lines.iter().any(|line| line.returning > 0);
     match step {
-        Step::Accept | Step::Ship { .. } if members::is_frozen(escrow.context, &escrow.order.buyer) => {
+        Step::Accept | Step::Ship { .. }
+            if members::is_frozen(escrow.context, &escrow.order.buyer) =>
+        {
             let reason = "the buyer is suspended; reject the order";
             return Err(escrow.context.reject(Fault::Suspended, reason).into());
         }
@@ -232,8 +316,13 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             escrow.abandon(OrderState::Rejected, note)?
         }
         Step::Refund { restock } | Step::RefundAll { restock } => {
-            if matches!(step, Step::RefundAll { .. }) || escrow.order.state == Disputed && !has_return {
-                escrow.lines.iter_mut().for_each(|line| line.returning = line.kept());
+            if matches!(step, Step::RefundAll { .. })
+                || escrow.order.state == Disputed && !has_return
+            {
+                escrow
+                    .lines
+                    .iter_mut()
+                    .for_each(|line| line.returning = line.kept());
             }
             let value = escrow.charges.pending_refund(&escrow.lines);
             members::spend(escrow.context, &escrow.order.merchant, value)?;
@@ -246,9 +335,11 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             escrow.complete_return()?;
         }
         Step::Dispute { .. } => escrow.wait(Disputed, &ARBITRATION, note),
-        Step::Rule { refund, penalty, .. } => {
-            escrow.rule(refund, penalty).and_then(|()| escrow.close(note))?
-        }
+        Step::Rule {
+            refund, penalty, ..
+        } => escrow
+            .rule(refund, penalty)
+            .and_then(|()| escrow.close(note))?,
         Step::Close => escrow.close(note)?,
         Step::Rate { sku, stars } => escrow.rate(&sku, stars)?,
     }
@@ -268,7 +359,9 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
         }
         Returning => escrow.complete_return()?,
         // Without a ruling, the party that raised the dispute loses it.
-        Disputed if escrow.lines.iter().any(|line| line.returning > 0) => escrow.complete_return()?,
+        Disputed if escrow.lines.iter().any(|line| line.returning > 0) => {
+            escrow.complete_return()?
+        }
         Received | Disputed => escrow.close(String::new())?,
         _ => return Err(Error::WrongState.into()),
     }

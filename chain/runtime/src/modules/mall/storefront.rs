@@ -98,16 +98,52 @@ pub(super) fn variant(
     at_ms: Option<u64>,
     with_stock: bool,
 ) -> Result<Option<OfferedVariant>, StateError> {
-    let Some(item) = state.get(&ITEMS, &key)?.filter(|item| item.is_listed) else { return Ok(None) };
+    let Some(item) = state.get(&ITEMS, &key)?.filter(|item| item.is_listed) else {
+        return Ok(None);
+    };
     let Extras { sale, is_service } = state.get(&EXTRAS, &key)?.unwrap_or_default();
     let mut available = 0;
-    for location in if is_service { [""].into() } else { policy.outlets() } {
-        available = Bin { variant: &key, location }.get(&state, &item)?.available.max(available);
+    for location in if is_service {
+        [""].into()
+    } else {
+        policy.outlets()
+    } {
+        available = Bin {
+            variant: &key,
+            location,
+        }
+        .get(&state, &item)?
+        .available
+        .max(available);
     }
-    let Item { product, name, price: list_price, limit, return_days, stock, .. } = item;
-    let price = at_ms.map_or(list_price, |at_ms| Pricing { list_price, sale, is_service }.price_at(at_ms));
+    let Item {
+        product,
+        name,
+        price: list_price,
+        limit,
+        return_days,
+        stock,
+        ..
+    } = item;
+    let price = at_ms.map_or(list_price, |at_ms| {
+        Pricing {
+            list_price,
+            sale,
+            is_service,
+        }
+        .price_at(at_ms)
+    });
     let stock = with_stock.then_some(stock);
-    Ok(Some(OfferedVariant { sku: key.1, product, name, price, limit, return_days, available, stock }))
+    Ok(Some(OfferedVariant {
+        sku: key.1,
+        product,
+        name,
+        price,
+        limit,
+        return_days,
+        available,
+        stock,
+    }))
 }
 
 /// Reads products, and checks each shop only once.
@@ -119,23 +155,44 @@ pub(super) struct Shelf<'a> {
 
 impl<'a> Shelf<'a> {
     pub(super) fn new(state: Reader<'a>, at_ms: u64) -> Self {
-        Self { state, at_ms, is_trading: BTreeMap::new() }
+        Self {
+            state,
+            at_ms,
+            is_trading: BTreeMap::new(),
+        }
     }
 
     pub(super) fn offer(&mut self, id: u32, with_stock: bool) -> Result<Option<Offer>, StateError> {
-        let Some(product) = self.state.get(&PRODUCTS, &Position(id.into()))? else { return Ok(None) };
-        let keys = product.skus.iter().map(|sku| (product.merchant, sku.clone()));
-        let policy =
-            self.state.get(&POLICIES, &product.merchant)?.filter(|_| !with_stock).unwrap_or_default();
+        let Some(product) = self.state.get(&PRODUCTS, &Position(id.into()))? else {
+            return Ok(None);
+        };
+        let keys = product
+            .skus
+            .iter()
+            .map(|sku| (product.merchant, sku.clone()));
+        let policy = self
+            .state
+            .get(&POLICIES, &product.merchant)?
+            .filter(|_| !with_stock)
+            .unwrap_or_default();
         let at_ms = (!with_stock).then_some(self.at_ms);
         let variants =
             keys.filter_map(|key| variant(self.state, key, &policy, at_ms, with_stock).transpose());
         let variants = variants.collect::<Result<Vec<_>, _>>()?;
         let is_trading = match self.is_trading.entry(product.merchant) {
             Entry::Occupied(known) => *known.get(),
-            Entry::Vacant(new) => *new.insert(shops::is_trading(self.state, &product.merchant, self.at_ms)?),
+            Entry::Vacant(new) => *new.insert(shops::is_trading(
+                self.state,
+                &product.merchant,
+                self.at_ms,
+            )?),
         };
-        Ok(Some(Offer { is_for_sale: is_trading && !variants.is_empty(), product, variants, bid: None }))
+        Ok(Some(Offer {
+            is_for_sale: is_trading && !variants.is_empty(),
+            product,
+            variants,
+            bid: None,
+        }))
     }
 }
 
@@ -145,15 +202,23 @@ pub(super) fn advertised(
     targets: &[Target],
     at_ms: u64,
 ) -> Result<Vec<Offer>, StateError> {
-    let mut bids =
-        targets.iter().map(|target| ads::winners(state, target)).collect::<Result<Vec<_>, _>>()?.concat();
+    let mut bids = targets
+        .iter()
+        .map(|target| ads::winners(state, target))
+        .collect::<Result<Vec<_>, _>>()?
+        .concat();
     bids.sort_by_key(|bid| Reverse(bid.units));
     let mut offers = Vec::<Offer>::new();
     let mut shelf = Shelf::new(state, at_ms);
     for bid in bids {
         let is_new = offers.iter().all(|known| known.product.id != bid.product);
-        let found = shelf.offer(bid.product, false)?.filter(|offer| is_new && offer.is_for_sale);
-        offers.extend(found.map(|offer| Offer { bid: Some(bid.units), ..offer }));
+        let found = shelf
+            .offer(bid.product, false)?
+            .filter(|offer| is_new && offer.is_for_sale);
+        offers.extend(found.map(|offer| Offer {
+            bid: Some(bid.units),
+            ..offer
+        }));
     }
     Ok(offers)
 }
@@ -165,16 +230,23 @@ impl Search {
     ///
     /// Returns [`StateError`] if the state or the index cannot be read.
     pub fn run(&self, state: Reader<'_>, index: &dyn SearchIndex) -> Result<Results, StateError> {
-        let category =
-            self.category.as_ref().map(|name| category_term(&String::from_iter(name.chars().take(MAX_TEXT))));
+        let category = self
+            .category
+            .as_ref()
+            .map(|name| category_term(&String::from_iter(name.chars().take(MAX_TEXT))));
         let targets = Vec::from_iter(keywords(&self.text).into_iter().map(Target::Keyword));
         let mut offers = advertised(state, &targets, self.at_ms)?;
         offers.retain(|Offer { product, .. }| {
-            self.merchant.is_none_or(|merchant| merchant == product.merchant)
-                && category.is_none_or(|category| category == category_term(&product.details.category))
+            self.merchant
+                .is_none_or(|merchant| merchant == product.merchant)
+                && category
+                    .is_none_or(|category| category == category_term(&product.details.category))
         });
         offers.sort_by_key(|offer| {
-            (Reverse(score(offer.product.ratings, offer.bid.unwrap_or(0))), offer.product.id)
+            (
+                Reverse(score(offer.product.ratings, offer.bid.unwrap_or(0))),
+                offer.product.id,
+            )
         });
         offers.truncate(PAGE_SIZE / 2);
         let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
@@ -186,12 +258,21 @@ impl Search {
             let Some(from) = next else { break };
             let ranks = index.find(&clauses, from, PAGE_SIZE + 1)?;
             next = ranks.get(PAGE_SIZE).map(|last| last.saturating_add(1));
-            for rank in ranks.into_iter().filter(|rank| !paid.contains(&(*rank as u32))) {
-                let Some(found) = shelf.offer(rank as u32, false)?.filter(|offer| offer.is_for_sale) else {
+            for rank in ranks
+                .into_iter()
+                .filter(|rank| !paid.contains(&(*rank as u32)))
+            {
+                let Some(found) = shelf
+                    .offer(rank as u32, false)?
+                    .filter(|offer| offer.is_for_sale)
+                else {
                     continue;
                 };
                 if offers.len() == PAGE_SIZE {
-                    return Ok(Results { offers, next: Some(rank) });
+                    return Ok(Results {
+                        offers,
+                        next: Some(rank),
+                    });
                 }
                 offers.push(found);
             }

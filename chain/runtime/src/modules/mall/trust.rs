@@ -18,7 +18,9 @@ const MIN_KEPT: u64 = 10_000;
 const MAX_PER_PAIR: u8 = 3;
 
 /// What a party has done in the mall.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[non_exhaustive]
 pub struct Conduct {
     /// Closed orders of at least 1 POINT, without a dispute. At most three count per buyer and shop.
@@ -48,21 +50,41 @@ impl CreditRating {
     fn new(conduct: Conduct, shortfalls: &[bool]) -> Self {
         let short_periods = shortfalls.iter().filter(|is_short| **is_short).count() as u64;
         let covered_periods = (shortfalls.len() as u64).saturating_sub(short_periods);
-        let good = conduct.closed.saturating_add(covered_periods).saturating_add(5);
-        let weighed = [(conduct.lost_disputes, 5), (short_periods, 5), (conduct.unshipped, 2)];
-        let bad =
-            weighed.iter().map(|(count, weight)| count.saturating_mul(*weight)).fold(5, u64::saturating_add);
-        Self { score: portion(100, good, good.saturating_add(bad)), conduct, covered_periods, short_periods }
+        let good = conduct
+            .closed
+            .saturating_add(covered_periods)
+            .saturating_add(5);
+        let weighed = [
+            (conduct.lost_disputes, 5),
+            (short_periods, 5),
+            (conduct.unshipped, 2),
+        ];
+        let bad = weighed
+            .iter()
+            .map(|(count, weight)| count.saturating_mul(*weight))
+            .fold(5, u64::saturating_add);
+        Self {
+            score: portion(100, good, good.saturating_add(bad)),
+            conduct,
+            covered_periods,
+            short_periods,
+        }
     }
 
     pub(super) fn of_buyer(state: Reader<'_>, buyer: &AccountId) -> Read<Self> {
-        Ok(Self::new(state.get(&OF_BUYERS, buyer)?.unwrap_or_default(), &[]))
+        Ok(Self::new(
+            state.get(&OF_BUYERS, buyer)?.unwrap_or_default(),
+            &[],
+        ))
     }
 
     pub(super) fn of_shop(state: Reader<'_>, merchant: &AccountId) -> Read<Self> {
         let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
         let shortfalls = state.get(&RECENT_SHORTFALLS, &id)?.unwrap_or_default();
-        Ok(Self::new(state.get(&OF_SHOPS, merchant)?.unwrap_or_default(), &shortfalls))
+        Ok(Self::new(
+            state.get(&OF_SHOPS, merchant)?.unwrap_or_default(),
+            &shortfalls,
+        ))
     }
 }
 
@@ -119,18 +141,39 @@ fn position_of(shop: u32, buyer: &AccountId) -> Position {
 }
 
 fn is_blocked(state: &impl Source, shop: u32, buyer: AccountId, person: AccountId) -> Read<bool> {
-    Ok(state.entry(&BLOCKED, &(shop, buyer))?.or(state.entry(&BLOCKED, &(shop, person))?).is_some())
+    Ok(state
+        .entry(&BLOCKED, &(shop, buyer))?
+        .or(state.entry(&BLOCKED, &(shop, person))?)
+        .is_some())
 }
 
-pub(super) fn check_not_blocked(context: &Context<'_, '_>, shop: u32, person: AccountId) -> Outcome {
-    ensure(!is_blocked(context, shop, context.sender, person)?, Error::Blocked)
+pub(super) fn check_not_blocked(
+    context: &Context<'_, '_>,
+    shop: u32,
+    person: AccountId,
+) -> Outcome {
+    ensure(
+        !is_blocked(context, shop, context.sender, person)?,
+        Error::Blocked,
+    )
 }
 
 /// Blocks or unblocks a customer, with the pseudonym of its last order.
-pub(super) fn block(context: &mut Context<'_, '_>, shop: u32, buyer: AccountId, is_blocked: bool) -> Outcome {
-    let customer = context.get(&CUSTOMERS, &position_of(shop, &buyer)).ok_or(Error::NotCustomer)?;
+pub(super) fn block(
+    context: &mut Context<'_, '_>,
+    shop: u32,
+    buyer: AccountId,
+    is_blocked: bool,
+) -> Outcome {
+    let customer = context
+        .get(&CUSTOMERS, &position_of(shop, &buyer))
+        .ok_or(Error::NotCustomer)?;
     for key in [(shop, buyer), (shop, customer.person)] {
-        if is_blocked { context.put(&BLOCKED, &key, &()) } else { context.delete(&BLOCKED, &key) }
+        if is_blocked {
+            context.put(&BLOCKED, &key, &())
+        } else {
+            context.delete(&BLOCKED, &key)
+        }
     }
     Ok(())
 }
@@ -145,15 +188,25 @@ pub(super) fn placed(
 ) {
     let account = order.buyer;
     let at = position_of(shop, &account);
-    let new =
-        Patron { account, person, orders: 0, retained: 0, credited: 0, spent: 0, last_order: 0, last_ms: 0 };
+    let new = Patron {
+        account,
+        person,
+        orders: 0,
+        retained: 0,
+        credited: 0,
+        spent: 0,
+        last_order: 0,
+        last_ms: 0,
+    };
     let mut customer = context.get(&CUSTOMERS, &at).unwrap_or(new);
     customer.orders = customer.orders.saturating_add(1);
     customer.retained = customer.retained.saturating_add(1);
     if order.id > customer.last_order {
         customer.person = person;
         customer.last_order = order.id;
-        customer.last_ms = order.entered_ms(OrderState::Placed).unwrap_or(context.time.0);
+        customer.last_ms = order
+            .entered_ms(OrderState::Placed)
+            .unwrap_or(context.time.0);
     }
     context.put(&CUSTOMERS, &at, &customer);
     context.put(&CHARGES, &Position(order.id.into()), charges);
@@ -161,36 +214,48 @@ pub(super) fn placed(
 
 pub(super) fn finished(context: &mut Context<'_, '_>, shop: u32, order: &Order) {
     let at = position_of(shop, &order.buyer);
-    let Some(mut customer) = context.get(&CUSTOMERS, &at) else { return };
+    let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
+        return;
+    };
     let was = |state| order.entered_ms(state).is_some();
     customer.spent = customer.spent.saturating_add(order.kept());
     if order.kept() >= MIN_KEPT && !was(OrderState::Disputed) && customer.credited < MAX_PER_PAIR {
         customer.credited = customer.credited.saturating_add(1);
-        count(context, &OF_BUYERS, &order.buyer, |conduct| &mut conduct.closed);
-        count(context, &OF_SHOPS, &order.merchant, |conduct| &mut conduct.closed);
+        count(context, &OF_BUYERS, &order.buyer, |conduct| {
+            &mut conduct.closed
+        });
+        count(context, &OF_SHOPS, &order.merchant, |conduct| {
+            &mut conduct.closed
+        });
     }
     if was(OrderState::Accepted) && was(OrderState::Expired) {
-        count(context, &OF_SHOPS, &order.merchant, |conduct| &mut conduct.unshipped);
+        count(context, &OF_SHOPS, &order.merchant, |conduct| {
+            &mut conduct.unshipped
+        });
     }
     context.put(&CUSTOMERS, &at, &customer);
 }
 
 /// Returns an order's charges. An order from before protocol 4 is recorded by the first call.
 pub(super) fn adopt(context: &mut Context<'_, '_>, shop: u32, order: &Order) -> Charges {
-    context.get(&CHARGES, &Position(order.id.into())).unwrap_or_else(|| {
-        let charges = Charges::plain(order);
-        placed(context, shop, order, &charges, order.buyer);
-        if order.deadline_ms.is_none() {
-            finished(context, shop, order);
-        }
-        charges
-    })
+    context
+        .get(&CHARGES, &Position(order.id.into()))
+        .unwrap_or_else(|| {
+            let charges = Charges::plain(order);
+            placed(context, shop, order, &charges, order.buyer);
+            if order.deadline_ms.is_none() {
+                finished(context, shop, order);
+            }
+            charges
+        })
 }
 
 /// Removes a customer with its last order, unless it is blocked.
 pub(super) fn pruned(context: &mut Context<'_, '_>, shop: u32, buyer: AccountId) -> Outcome {
     let at = position_of(shop, &buyer);
-    let Some(mut customer) = context.get(&CUSTOMERS, &at) else { return Ok(()) };
+    let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
+        return Ok(());
+    };
     customer.retained = customer.retained.saturating_sub(1);
     match customer.retained > 0 || is_blocked(context, shop, buyer, customer.person)? {
         true => context.put(&CUSTOMERS, &at, &customer),
@@ -200,18 +265,51 @@ pub(super) fn pruned(context: &mut Context<'_, '_>, shop: u32, buyer: AccountId)
 }
 
 fn view(state: Reader<'_>, shop: u32, customer: Patron) -> Read<ShopCustomer> {
-    let Patron { account, person, orders, spent, last_order, last_ms, .. } = customer;
+    let Patron {
+        account,
+        person,
+        orders,
+        spent,
+        last_order,
+        last_ms,
+        ..
+    } = customer;
     let score = CreditRating::of_buyer(state, &account)?.score;
     let is_blocked = is_blocked(&state, shop, account, person)?;
-    Ok(ShopCustomer { account, orders, spent, last_order, last_ms, score, is_blocked })
+    Ok(ShopCustomer {
+        account,
+        orders,
+        spent,
+        last_order,
+        last_ms,
+        score,
+        is_blocked,
+    })
 }
 
-pub(super) fn customer(state: Reader<'_>, shop: u32, buyer: AccountId) -> Read<Option<ShopCustomer>> {
-    let found = state.get(&CUSTOMERS, &position_of(shop, &buyer))?.filter(|found| found.account == buyer);
+pub(super) fn customer(
+    state: Reader<'_>,
+    shop: u32,
+    buyer: AccountId,
+) -> Read<Option<ShopCustomer>> {
+    let found = state
+        .get(&CUSTOMERS, &position_of(shop, &buyer))?
+        .filter(|found| found.account == buyer);
     found.map(|found| view(state, shop, found)).transpose()
 }
 
-pub(super) fn customers(state: Reader<'_>, shop: u32, after: Option<AccountId>) -> Read<Vec<ShopCustomer>> {
-    let all = page_after(state, &CUSTOMERS, shop, after.map(|buyer| position_of(shop, &buyer)))?;
-    all.into_iter().map(|found| view(state, shop, found)).collect()
+pub(super) fn customers(
+    state: Reader<'_>,
+    shop: u32,
+    after: Option<AccountId>,
+) -> Read<Vec<ShopCustomer>> {
+    let all = page_after(
+        state,
+        &CUSTOMERS,
+        shop,
+        after.map(|buyer| position_of(shop, &buyer)),
+    )?;
+    all.into_iter()
+        .map(|found| view(state, shop, found))
+        .collect()
 }

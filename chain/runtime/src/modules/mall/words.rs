@@ -13,7 +13,10 @@ fn fold(letter: char) -> char {
         'Ѐ'..='Џ' => shifted(0x50),
         _ => letter,
     };
-    u32::from(lower).checked_sub(0xe0).and_then(|at| LATIN.chars().nth(at as usize)).unwrap_or(lower)
+    u32::from(lower)
+        .checked_sub(0xe0)
+        .and_then(|at| LATIN.chars().nth(at as usize))
+        .unwrap_or(lower)
 }
 
 fn is_separator(letter: char) -> bool {
@@ -40,8 +43,17 @@ pub fn words(text: &str) -> Vec<String> {
         }
     }
     let is_stem = |stem: &&str| stem.len() > 2 && !stem.ends_with('s');
-    let singular = |word: &str| word.strip_suffix('s').filter(is_stem).unwrap_or(word).into();
-    spaced.split(' ').filter(|word| !word.is_empty()).map(singular).collect()
+    let singular = |word: &str| {
+        word.strip_suffix('s')
+            .filter(is_stem)
+            .unwrap_or(word)
+            .into()
+    };
+    spaced
+        .split(' ')
+        .filter(|word| !word.is_empty())
+        .map(singular)
+        .collect()
 }
 
 /// Returns a keyword as auctions spell it from protocol 4 on: one word, or Chinese or Japanese characters without spaces.
@@ -52,13 +64,20 @@ pub(super) fn keyword(text: &str) -> Option<String> {
     };
     let text = String::from_iter(text.chars().map(narrow));
     let words = words(&text);
-    let is_joined = text.split(splits).filter(|part| !self::words(part).is_empty()).count() == 1;
+    let is_joined = text
+        .split(splits)
+        .filter(|part| !self::words(part).is_empty())
+        .count()
+        == 1;
     is_joined.then(|| words.concat())
 }
 
 /// Returns the key in the search index of a word, or of another `kind` of term.
 pub(super) fn term(kind: &str, text: &[u8]) -> u64 {
-    let hash = blake3::derive_key("wmall 2026 search term v1", &[kind.as_bytes(), b":", text].concat());
+    let hash = blake3::derive_key(
+        "wmall 2026 search term v1",
+        &[kind.as_bytes(), b":", text].concat(),
+    );
     hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
@@ -75,7 +94,10 @@ mod tests {
     #[test]
     fn spelling_does_not_change_the_words() {
         for (text, expected) in [
-            ("Children's MUGS, 2×250ml (gas, glass)", "children mug 2 250ml gas glass"),
+            (
+                "Children's MUGS, 2×250ml (gas, glass)",
+                "children mug 2 250ml gas glass",
+            ),
             ("THÉ—Crème the\u{301}", "the creme the"),
             ("ЧАЙ Ёлка ΤΣΑΙ", "чай ёлка τσαι"),
             ("绿茶，tea", "绿 茶 tea"),

@@ -28,14 +28,35 @@ const MINUTE: u64 = 60_000;
 const TICK: u64 = 10_000;
 
 fn create() -> Body {
-    let [financing, community, research, business, marketing, team] = [11, 12, 13, 14, 15, 16].map(account);
-    let beneficiaries = Beneficiaries { financing, community, research, business, marketing, team }.into();
-    let committee = Committee { keys: vec![public(17)], threshold: 1 };
-    Equity::Create { symbol: "WMALL".into(), beneficiaries, committee }.body()
+    let [financing, community, research, business, marketing, team] =
+        [11, 12, 13, 14, 15, 16].map(account);
+    let beneficiaries = Beneficiaries {
+        financing,
+        community,
+        research,
+        business,
+        marketing,
+        team,
+    }
+    .into();
+    let committee = Committee {
+        keys: vec![public(17)],
+        threshold: 1,
+    };
+    Equity::Create {
+        symbol: "WMALL".into(),
+        beneficiaries,
+        committee,
+    }
+    .body()
 }
 
 fn give(to: AccountId, asset: AssetId, units: u64) -> Body {
-    Act::Transfer { asset, outputs: vec![(to, units)] }.body()
+    Act::Transfer {
+        asset,
+        outputs: vec![(to, units)],
+    }
+    .body()
 }
 
 fn income_account() -> AccountId {
@@ -43,20 +64,40 @@ fn income_account() -> AccountId {
 }
 
 fn terms(side: Side, whole: u64, ticks: u64) -> Terms {
-    Terms { asset: WMALL, side, units: whole * ONE_WMALL, price: ticks * TICK, commission: None }
+    Terms {
+        asset: WMALL,
+        side,
+        units: whole * ONE_WMALL,
+        price: ticks * TICK,
+        commission: None,
+    }
 }
 
 fn place(terms: Terms) -> Body {
-    Market::Place { terms, valid_for_ms: HOUR, reference: String::new() }.body()
+    Market::Place {
+        terms,
+        valid_for_ms: HOUR,
+        reference: String::new(),
+    }
+    .body()
 }
 
 fn lock(whole: u64) -> Body {
-    Gov::Lock { units: whole * ONE_WMALL }.body()
+    Gov::Lock {
+        units: whole * ONE_WMALL,
+    }
+    .body()
 }
 
 fn propose(electorate: Electorate, measures: Vec<Body>) -> Body {
     let measures = measures.into_iter().map(Into::into).collect();
-    Gov::Propose(Motion { title: "title".into(), text: String::new(), electorate, measures }).body()
+    Gov::Propose(Motion {
+        title: "title".into(),
+        text: String::new(),
+        electorate,
+        measures,
+    })
+    .body()
 }
 
 fn vote(proposal: u64, approves: bool) -> Body {
@@ -87,7 +128,14 @@ impl Chain {
         chain.ok(COUNCIL, Equity::List.body());
         let each = 10_000_000 * ONE_WMALL / holders.len() as u64;
         let outputs = holders.iter().map(|who| (account(*who), each)).collect();
-        chain.ok(FOUNDER, Act::Transfer { asset: WMALL, outputs }.body());
+        chain.ok(
+            FOUNDER,
+            Act::Transfer {
+                asset: WMALL,
+                outputs,
+            }
+            .body(),
+        );
         chain
     }
 
@@ -98,7 +146,10 @@ impl Chain {
         loop {
             let done = self.run(Vec::new());
             for outcome in &done.outcomes {
-                assert!(matches!(outcome, Outcome::Done(receipt) if receipt.code == 0), "{outcome:?}");
+                assert!(
+                    matches!(outcome, Outcome::Done(receipt) if receipt.code == 0),
+                    "{outcome:?}"
+                );
             }
             if done.wake_at.is_none_or(|at| at.0 > self.time()) {
                 return;
@@ -137,29 +188,51 @@ impl Chain {
     }
 
     fn proposal(&self, id: u64) -> gov::Proposal {
-        Reader(&self.state).get(&gov::PROPOSALS, &Position(id.into())).unwrap().unwrap()
+        Reader(&self.state)
+            .get(&gov::PROPOSALS, &Position(id.into()))
+            .unwrap()
+            .unwrap()
     }
 
     /// Returns what was burnt, and asserts that all balances add up to the rest of one billion.
     fn burnt(&self) -> u64 {
-        let of_modules =
-            module_accounts().map(|(id, _)| id).into_iter().chain([foundation(), wmall_ledger::held()]);
-        let total: u64 = (0..60).map(account).chain(of_modules).map(|id| self.held(&id, WMALL)).sum();
+        let of_modules = module_accounts()
+            .map(|(id, _)| id)
+            .into_iter()
+            .chain([foundation(), wmall_ledger::held()]);
+        let total: u64 = (0..60)
+            .map(account)
+            .chain(of_modules)
+            .map(|id| self.held(&id, WMALL))
+            .sum();
         assert_eq!(total, self.equity().supply);
         WMALL_SUPPLY - total
     }
 
     fn seats(&self) -> Vec<u8> {
         let keys = Reader(&self.state).seats().unwrap().keys;
-        (20..60).filter(|who| keys.contains(&public(*who))).collect()
+        (20..60)
+            .filter(|who| keys.contains(&public(*who)))
+            .collect()
     }
 
     /// Has the running validators answer the open roll call.
     fn answer(&mut self, running: &[u8]) {
-        let roll_call = Reader(&self.state).get(&gov::ROLL_CALL, &()).unwrap().unwrap().number;
+        let roll_call = Reader(&self.state)
+            .get(&gov::ROLL_CALL, &())
+            .unwrap()
+            .unwrap()
+            .number;
         for who in self.seats().into_iter().filter(|who| running.contains(who)) {
             let connected = running.iter().map(|who| public(*who)).collect();
-            self.ok(who, Gov::Answer { roll_call, connected }.body());
+            self.ok(
+                who,
+                Gov::Answer {
+                    roll_call,
+                    connected,
+                }
+                .body(),
+            );
         }
     }
 
@@ -167,7 +240,9 @@ impl Chain {
     fn resolve(&mut self, measures: Vec<Body>, approving: &[u8]) -> Stage {
         self.ok(approving[0], propose(Electorate::Seats, measures));
         let id = self.association().proposals;
-        approving.iter().for_each(|who| self.ok(*who, vote(id, true)));
+        approving
+            .iter()
+            .for_each(|who| self.ok(*who, vote(id, true)));
         self.now = self.proposal(id).due_ms - self.sequence;
         (0..3).for_each(|_| self.wait(1));
         self.pass(1);

@@ -97,20 +97,37 @@ fn ceil(dividend: i128, divisor: i128) -> i64 {
 
 impl Model {
     fn of(chain: &Chain) -> Self {
-        let mut model = Self { attested: 5 * FUNDS as i64, ..Self::default() };
+        let mut model = Self {
+            attested: 5 * FUNDS as i64,
+            ..Self::default()
+        };
         for who in [TEA, NOODLE, ALICE, BOB] {
-            model.balances.insert((who, MONEY), (FUNDS - if who <= NOODLE { REQUIRED } else { 0 }) as i64);
+            model.balances.insert(
+                (who, MONEY),
+                (FUNDS - if who <= NOODLE { REQUIRED } else { 0 }) as i64,
+            );
         }
         for merchant in [TEA, NOODLE] {
             // The rate was posted in the block after the deposit.
             let joined = chain.deposit(merchant).open.from_ms;
             let deposit = REQUIRED as i64;
-            let prices = vec![(0, PRICES[usize::from(merchant) - 1] as i64, joined + 1 + 60 * DAY)];
+            let prices = vec![(
+                0,
+                PRICES[usize::from(merchant) - 1] as i64,
+                joined + 1 + 60 * DAY,
+            )];
             let closes_at = joined + 30 * DAY;
             let sheets = vec![Sheet::default()];
             model.shops.insert(
                 merchant,
-                Shop { prices, deposit, required: deposit, closes_at, sheets, ..Shop::default() },
+                Shop {
+                    prices,
+                    deposit,
+                    required: deposit,
+                    closes_at,
+                    sheets,
+                    ..Shop::default()
+                },
             );
         }
         model
@@ -147,15 +164,43 @@ impl Model {
     }
 
     /// Returns the value of a unit as a fraction, scaled by `bps`, if the market is open.
-    fn price(&self, merchant: u8, is_cost: bool, needs_standing: bool, bps: i64) -> Option<(i128, i128)> {
+    fn price(
+        &self,
+        merchant: u8,
+        is_cost: bool,
+        needs_standing: bool,
+        bps: i64,
+    ) -> Option<(i128, i128)> {
         let prices = &self.shops[&merchant].prices;
         let (_, price, until) = prices.iter().rfind(|price| price.0 <= self.now)?;
-        let price = if is_cost { prices.last()?.1.max(*price) } else { *price };
-        need!(if self.is_good(merchant) { self.now < *until } else { !needs_standing });
-        Some(((price * bps).into(), if merchant == TEA { 100_000_000 } else { 10_000_000_000 }))
+        let price = if is_cost {
+            prices.last()?.1.max(*price)
+        } else {
+            *price
+        };
+        need!(if self.is_good(merchant) {
+            self.now < *until
+        } else {
+            !needs_standing
+        });
+        Some((
+            (price * bps).into(),
+            if merchant == TEA {
+                100_000_000
+            } else {
+                10_000_000_000
+            },
+        ))
     }
 
-    fn worth(&self, merchant: u8, units: i64, bps: i64, is_cost: bool, needs_standing: bool) -> Option<i64> {
+    fn worth(
+        &self,
+        merchant: u8,
+        units: i64,
+        bps: i64,
+        is_cost: bool,
+        needs_standing: bool,
+    ) -> Option<i64> {
         let (above, below) = self.price(merchant, is_cost, needs_standing, bps)?;
         Some(if is_cost {
             ceil(above * i128::from(units), below)
@@ -165,7 +210,11 @@ impl Model {
     }
 
     fn spread(&self, merchant: u8) -> i64 {
-        if self.shops[&merchant].is_spread { 50 } else { 0 }
+        if self.shops[&merchant].is_spread {
+            50
+        } else {
+            0
+        }
     }
 
     /// Buys `units`, or sells them if they are negative. Returns the consumer's POINT.
@@ -173,8 +222,13 @@ impl Model {
         let sign = units.signum();
         let is_buy = units > 0;
         let value = self.worth(merchant, units.abs(), 10_000, is_buy, is_buy)?;
-        let money =
-            self.worth(merchant, units.abs(), 10_000 + sign * self.spread(merchant), is_buy, is_buy)?;
+        let money = self.worth(
+            merchant,
+            units.abs(),
+            10_000 + sign * self.spread(merchant),
+            is_buy,
+            is_buy,
+        )?;
         need!(money > 0);
         self.add(who, merchant, units)?;
         self.add(who, MONEY, -sign * money)?;
@@ -184,9 +238,14 @@ impl Model {
         shop.settled_volume += if shop.is_spread { 0 } else { value };
         let fee = shop.settled_volume * 30 / 10_000 - before;
         let sheet = shop.sheets.last_mut()?;
-        *if is_buy { &mut sheet.bought } else { &mut sheet.sold } += value;
+        *if is_buy {
+            &mut sheet.bought
+        } else {
+            &mut sheet.sold
+        } += value;
         sheet.fee += fee;
-        self.change_deposit(merchant, sign * value - fee).map(|()| money)
+        self.change_deposit(merchant, sign * value - fee)
+            .map(|()| money)
     }
 
     fn award(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
@@ -208,14 +267,24 @@ impl Model {
 
     fn reverse(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
         let found = self.holder(merchant, holder).clone();
-        let (wallet, limit) =
-            if holder >= ALICE { (Some(holder), units) } else { (found.wallet, found.forwarded) };
+        let (wallet, limit) = if holder >= ALICE {
+            (Some(holder), units)
+        } else {
+            (found.wallet, found.forwarded)
+        };
         let held = units.min(found.balance);
-        let taken = wallet.map_or(0, |wallet| (units - held).min(limit).min(self.has(wallet, merchant)));
+        let taken = wallet.map_or(0, |wallet| {
+            (units - held).min(limit).min(self.has(wallet, merchant))
+        });
         let balance = found.balance - held;
         let debt = found.debt + units - held - taken;
         let forwarded = found.forwarded - taken;
-        *self.holder(merchant, holder) = Holder { balance, debt, forwarded, ..found };
+        *self.holder(merchant, holder) = Holder {
+            balance,
+            debt,
+            forwarded,
+            ..found
+        };
         self.add(wallet.unwrap_or(ALICE), merchant, -taken)
     }
 
@@ -227,7 +296,12 @@ impl Model {
         let found = self.holder(merchant, member);
         need!(offered.is_some() || found.wallet == Some(who));
         let units = std::mem::take(&mut found.balance);
-        found.forwarded = units + if found.wallet == Some(who) { found.forwarded } else { 0 };
+        found.forwarded = units
+            + if found.wallet == Some(who) {
+                found.forwarded
+            } else {
+                0
+            };
         (found.wallet, found.offered) = (Some(who), found.offered.filter(|to| *to != who));
         self.add(who, merchant, units)
     }
@@ -243,7 +317,9 @@ impl Model {
             return Some(());
         }
         for (at, (_, old, _)) in prices.iter().enumerate() {
-            let is_recent = prices.get(at + 1).is_none_or(|next| next.0 + DAY > now + HOUR);
+            let is_recent = prices
+                .get(at + 1)
+                .is_none_or(|next| next.0 + DAY > now + HOUR);
             need!(!is_recent || (price - old).abs() * 5 <= *old);
         }
         prices.push((now + HOUR, price, now + HOUR + valid));
@@ -255,7 +331,10 @@ impl Model {
         let sheet = &mut shop.sheets[index];
         sheet.is_paid = true;
         let fee = sheet.fee;
-        let payout = sheet.proceeds().min(shop.deposit + refund - shop.required).max(0);
+        let payout = sheet
+            .proceeds()
+            .min(shop.deposit + refund - shop.required)
+            .max(0);
         need!(refund <= fee);
         self.add(FEES, MONEY, fee - refund)?;
         self.add(merchant, MONEY, payout)?;
@@ -267,18 +346,31 @@ impl Model {
         let shop = self.shop(merchant);
         let last = shop.sheets.last_mut().unwrap();
         (last.pay_at, last.volume) = (now + 3 * DAY, last.sold.min(4 * shop.required));
-        let recent = shop.sheets.iter().rev().map(|sheet| sheet.volume).chain([REQUIRED as i64; 2]).take(3);
+        let recent = shop
+            .sheets
+            .iter()
+            .rev()
+            .map(|sheet| sheet.volume)
+            .chain([REQUIRED as i64; 2])
+            .take(3);
         shop.required = ceil(recent.sum::<i64>().into(), 3).max(MIN_DEPOSIT as i64);
-        shop.cover_by = (shop.deposit < shop.required).then(|| shop.cover_by.unwrap_or(now + 7 * DAY));
+        shop.cover_by =
+            (shop.deposit < shop.required).then(|| shop.cover_by.unwrap_or(now + 7 * DAY));
         shop.closes_at = now + 30 * DAY;
-        shop.sheets.push(Sheet { pay_at: u64::MAX, ..Sheet::default() });
+        shop.sheets.push(Sheet {
+            pay_at: u64::MAX,
+            ..Sheet::default()
+        });
     }
 
     /// Moves to the time of the next block. A payment always falls due before the next period ends.
     fn advance(&mut self, now: u64) {
         self.now = now;
-        for (id, (who, units, fee, _)) in
-            self.withdrawals.clone().into_iter().filter(|(_, open)| open.3 <= now)
+        for (id, (who, units, fee, _)) in self
+            .withdrawals
+            .clone()
+            .into_iter()
+            .filter(|(_, open)| open.3 <= now)
         {
             self.withdrawals.remove(&id);
             self.add(who, MONEY, units + fee);
@@ -298,7 +390,16 @@ impl Model {
     }
 
     /// Applies an operation of the points module. The caller discards the model if it is rejected.
-    fn apply_points(&mut self, Operation { kind, merchant, who, small, units }: Operation) -> Option<()> {
+    fn apply_points(
+        &mut self,
+        Operation {
+            kind,
+            merchant,
+            who,
+            small,
+            units,
+        }: Operation,
+    ) -> Option<()> {
         let member = small % 3;
         match kind {
             0 | 1 => {
@@ -306,7 +407,9 @@ impl Model {
                 if let Some(first) = self.shop(merchant).sales.get(&small) {
                     return ((first.0, first.1) == (holder, units)).then_some(());
                 }
-                self.shop(merchant).sales.insert(small, (holder, units, units));
+                self.shop(merchant)
+                    .sales
+                    .insert(small, (holder, units, units));
                 self.award(merchant, holder, units)
             }
             2 => {
@@ -329,7 +432,9 @@ impl Model {
                 (self.holder(merchant, member).balance >= 0).then_some(())
             }
             6 => self.add(who, merchant, -units),
-            7 => self.add(who, merchant, -units).and(self.add(ALICE + BOB - who, merchant, units)),
+            7 => self
+                .add(who, merchant, -units)
+                .and(self.add(ALICE + BOB - who, merchant, units)),
             8 => {
                 self.holder(merchant, member).offered = Some(who);
                 self.shop(merchant).offers.insert(who, member);
@@ -340,13 +445,23 @@ impl Model {
                 let member = *self.shop(merchant).links.get(&who)?;
                 let found = self.holder(merchant, member);
                 need!(found.wallet == Some(who));
-                (found.balance, found.forwarded) = (found.balance + units, (found.forwarded - units).max(0));
+                (found.balance, found.forwarded) =
+                    (found.balance + units, (found.forwarded - units).max(0));
                 self.add(who, merchant, -units)
             }
         }
     }
 
-    fn apply_reserve(&mut self, Operation { kind, merchant, who, small, units }: Operation) -> Option<()> {
+    fn apply_reserve(
+        &mut self,
+        Operation {
+            kind,
+            merchant,
+            who,
+            small,
+            units,
+        }: Operation,
+    ) -> Option<()> {
         let (points, minted) = self.shop(merchant).basket;
         match kind {
             11 => {
@@ -359,7 +474,8 @@ impl Model {
                 let fee = ceil(units.into(), 1000);
                 need!(claimed + units <= self.attested);
                 self.last_withdrawal += 1;
-                self.withdrawals.insert(self.last_withdrawal, (who, units, fee, self.now + 3 * DAY));
+                self.withdrawals
+                    .insert(self.last_withdrawal, (who, units, fee, self.now + 3 * DAY));
                 self.add(who, MONEY, -units - fee)
             }
             13 => {
@@ -378,7 +494,8 @@ impl Model {
                         && minted + new <= CEILING as i64
                 );
                 self.shop(merchant).basket = (points + units, minted + new);
-                self.add(who, merchant, -units).and(self.add(who, MONEY, new))
+                self.add(who, merchant, -units)
+                    .and(self.add(who, MONEY, new))
             }
             _ => {
                 need!(units <= points);
@@ -387,13 +504,20 @@ impl Model {
                     .max(ceil((minted * units).into(), points.into()));
                 self.shop(merchant).basket = (points - units, (minted - cost).max(0));
                 self.add(FEES, MONEY, (cost - minted).max(0))?;
-                self.add(who, MONEY, -cost).and(self.add(who, merchant, units))
+                self.add(who, MONEY, -cost)
+                    .and(self.add(who, merchant, units))
             }
         }
     }
 
     fn apply(&mut self, operation: Operation) -> Option<()> {
-        let Operation { kind, merchant, who, small, units } = operation;
+        let Operation {
+            kind,
+            merchant,
+            who,
+            small,
+            units,
+        } = operation;
         let now = self.now;
         let last = self.shop(merchant).sheets.len().checked_sub(2);
         match kind {
@@ -405,20 +529,35 @@ impl Model {
                 let (above, below) =
                     self.price(3 - merchant, true, true, 10_000 + self.spread(3 - merchant))?;
                 let money = self.trade(merchant, who, -units)?;
-                self.trade(3 - merchant, who, (i128::from(money) * below / above) as i64)?;
+                self.trade(
+                    3 - merchant,
+                    who,
+                    (i128::from(money) * below / above) as i64,
+                )?;
             }
-            19 => self.post_rate(merchant, new_price(operation) as i64, u64::from(small + 1) * 5 * DAY)?,
+            19 => self.post_rate(
+                merchant,
+                new_price(operation) as i64,
+                u64::from(small + 1) * 5 * DAY,
+            )?,
             20 => {
                 need!(self.is_good(merchant));
                 self.shop(merchant).is_spread = small % 2 == 0;
             }
-            21 => self.add(merchant, MONEY, -units * 100).and(self.change_deposit(merchant, units * 100))?,
+            21 => self
+                .add(merchant, MONEY, -units * 100)
+                .and(self.change_deposit(merchant, units * 100))?,
             22 => {
                 let shop = self.shop(merchant);
-                let unpaid: i64 =
-                    shop.sheets.iter().filter(|sheet| !sheet.is_paid).map(Sheet::proceeds).sum();
+                let unpaid: i64 = shop
+                    .sheets
+                    .iter()
+                    .filter(|sheet| !sheet.is_paid)
+                    .map(Sheet::proceeds)
+                    .sum();
                 need!(!shop.is_suspended && shop.deposit - units * 100 >= shop.required + unpaid);
-                self.add(merchant, MONEY, units * 100).and(self.change_deposit(merchant, -units * 100))?;
+                self.add(merchant, MONEY, units * 100)
+                    .and(self.change_deposit(merchant, -units * 100))?;
             }
             23 => {
                 let sheet = &mut self.shop(merchant).sheets[last?];
@@ -437,7 +576,13 @@ impl Model {
 
     /// Returns the sender and the body of an operation. `step` makes references unique.
     fn transaction(&self, operation: Operation, step: usize) -> (u8, Body) {
-        let Operation { kind, merchant, who, small, units } = operation;
+        let Operation {
+            kind,
+            merchant,
+            who,
+            small,
+            units,
+        } = operation;
         let units = units as u64;
         let member = MemberId([small % 3; 16]);
         let id = account(merchant);
@@ -447,19 +592,46 @@ impl Model {
         let period = self.shops[&merchant].sheets.len() as u32 - 1;
         match kind {
             0 => (merchant, award(merchant, &sale, wallet(who), units)),
-            1 => (merchant, award(merchant, &sale, Customer::Member(member), units)),
+            1 => (
+                merchant,
+                award(merchant, &sale, Customer::Member(member), units),
+            ),
             2 => (TILL, award(merchant, &new, Customer::Member(member), units)),
             3 => (
                 merchant,
-                record(merchant, &new, Change::Reverse { sale, units: (who != ALICE).then_some(units) }),
+                record(
+                    merchant,
+                    &new,
+                    Change::Reverse {
+                        sale,
+                        units: (who != ALICE).then_some(units),
+                    },
+                ),
             ),
-            4 => (merchant, record(merchant, &new, Change::Deduct { member, units })),
-            5 => (merchant, record(merchant, &new, Change::Redeem { member, units })),
-            6 => (who, Points::Redeem { merchant: id, units, reference: new }.body()),
+            4 => (
+                merchant,
+                record(merchant, &new, Change::Deduct { member, units }),
+            ),
+            5 => (
+                merchant,
+                record(merchant, &new, Change::Redeem { member, units }),
+            ),
+            6 => (
+                who,
+                Points::Redeem {
+                    merchant: id,
+                    units,
+                    reference: new,
+                }
+                .body(),
+            ),
             7 => (
                 who,
-                Act::Transfer { asset: asset(merchant), outputs: vec![(account(ALICE + BOB - who), units)] }
-                    .body(),
+                Act::Transfer {
+                    asset: asset(merchant),
+                    outputs: vec![(account(ALICE + BOB - who), units)],
+                }
+                .body(),
             ),
             8 => (merchant, offer(merchant, small % 3, who)),
             9 => (who, accept(merchant)),
@@ -468,27 +640,61 @@ impl Model {
             12 => (who, withdraw(units * 50, &new)),
             13 if small % 2 == 0 => (GATEWAY, Reserve::Decline { withdrawal }.body()),
             13 => (GATEWAY, Reserve::Pay { withdrawal }.body()),
-            14..=18 => (who, [mint, unmint, sell, buy, convert][usize::from(kind) - 14](merchant, units)),
-            19 => (merchant, set_rate(merchant, new_price(operation), u64::from(small + 1) * 5 * DAY)),
+            14..=18 => (
+                who,
+                [mint, unmint, sell, buy, convert][usize::from(kind) - 14](merchant, units),
+            ),
+            19 => (
+                merchant,
+                set_rate(
+                    merchant,
+                    new_price(operation),
+                    u64::from(small + 1) * 5 * DAY,
+                ),
+            ),
             20 => (
                 merchant,
-                set_mode(merchant, if small % 2 == 0 { FeeMode::Spread } else { FeeMode::Settled }),
+                set_mode(
+                    merchant,
+                    if small % 2 == 0 {
+                        FeeMode::Spread
+                    } else {
+                        FeeMode::Settled
+                    },
+                ),
             ),
             21 => (merchant, deposit(merchant, units * 100)),
             22 => (merchant, take_excess(merchant, units * 100)),
             23 => (merchant, dispute(merchant, period)),
             24 => (ARBITER, rule(merchant, period, units / 10)),
-            _ => (COUNCIL, set_status(merchant, if small == 0 { Status::Suspended } else { Status::Active })),
+            _ => (
+                COUNCIL,
+                set_status(
+                    merchant,
+                    if small == 0 {
+                        Status::Suspended
+                    } else {
+                        Status::Active
+                    },
+                ),
+            ),
         }
     }
 
     fn assert_matches(&self, chain: &Chain) {
         for (&(who, of), units) in &self.balances {
             let id = if who == FEES { fee_pot() } else { account(who) };
-            assert_eq!(chain.held(&id, asset(of)) as i64, *units, "asset {of} of {who}");
+            assert_eq!(
+                chain.held(&id, asset(of)) as i64,
+                *units,
+                "asset {of} of {who}"
+            );
         }
         let minted: i64 = self.shops.values().map(|shop| shop.basket.1).sum();
-        assert_eq!(Reader(&chain.state).asset(POINT).unwrap().unwrap().supply as i64, self.attested + minted);
+        assert_eq!(
+            Reader(&chain.state).asset(POINT).unwrap().unwrap().supply as i64,
+            self.attested + minted
+        );
         for (merchant, shop) in &self.shops {
             let found = chain.deposit(*merchant);
             let found = (
@@ -497,16 +703,38 @@ impl Model {
                 found.cover_by_ms,
                 found.open.number as usize,
             );
-            assert_eq!(found, (shop.deposit, shop.required, shop.cover_by, shop.sheets.len()));
+            assert_eq!(
+                found,
+                (
+                    shop.deposit,
+                    shop.required,
+                    shop.cover_by,
+                    shop.sheets.len()
+                )
+            );
             for (who, holder) in &shop.holders {
-                let card = chain.card(*merchant, if *who >= ALICE { wallet(*who) } else { number(*who) });
-                assert_eq!((card.balance as i64, card.debt as i64), (holder.balance, holder.debt));
+                let card = chain.card(
+                    *merchant,
+                    if *who >= ALICE {
+                        wallet(*who)
+                    } else {
+                        number(*who)
+                    },
+                );
+                assert_eq!(
+                    (card.balance as i64, card.debt as i64),
+                    (holder.balance, holder.debt)
+                );
             }
         }
     }
 }
 
-fn new_price(Operation { merchant, units, .. }: Operation) -> u64 {
+fn new_price(
+    Operation {
+        merchant, units, ..
+    }: Operation,
+) -> u64 {
     PRICES[usize::from(merchant) - 1] * (70 + units as u64 % 7 * 10) / 100
 }
 
@@ -520,18 +748,30 @@ fn random_histories_match_the_model() {
         let mut model = Model::of(&founded);
         for step in 0..500 {
             let random = *blake3::hash(&encode(&(seed, step as u64))).as_bytes();
-            chain.now += [HOUR, DAY, 4 * DAY, 12 * DAY].get(usize::from(random[0] % 24)).unwrap_or(&0);
+            chain.now += [HOUR, DAY, 4 * DAY, 12 * DAY]
+                .get(usize::from(random[0] % 24))
+                .unwrap_or(&0);
             let kind = random[1] % KINDS;
             let merchant = TEA + random[2] % 2;
             let who = ALICE + random[3] % 2;
             let units = 1 + i64::from(random[5]) * i64::from(random[6] % 4) / 3;
-            let operation = Operation { kind, merchant, who, small: random[4] % 12, units };
+            let operation = Operation {
+                kind,
+                merchant,
+                who,
+                small: random[4] % 12,
+                units,
+            };
             model.advance(chain.time() + 1);
             let (sender, body) = model.transaction(operation, step);
             let mut next = model.clone();
             let is_accepted = next.apply(operation).is_some();
             let code = chain.code(sender, body);
-            assert_eq!(code == 0, is_accepted, "seed {seed}, step {step}, {operation:?}: code {code}");
+            assert_eq!(
+                code == 0,
+                is_accepted,
+                "seed {seed}, step {step}, {operation:?}: code {code}"
+            );
             if is_accepted {
                 model = next;
                 seen.insert(kind);
@@ -539,7 +779,15 @@ fn random_histories_match_the_model() {
             model.assert_matches(&chain);
         }
         // The hash covers every transaction, receipt and write, so it changes with any encoding or rule.
-        assert!(seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN, "{}", AccountId(chain.parent.0));
+        assert!(
+            seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN,
+            "{}",
+            AccountId(chain.parent.0)
+        );
     }
-    assert_eq!(seen.len(), usize::from(KINDS), "only these operations ever succeeded: {seen:?}");
+    assert_eq!(
+        seen.len(),
+        usize::from(KINDS),
+        "only these operations ever succeeded: {seen:?}"
+    );
 }

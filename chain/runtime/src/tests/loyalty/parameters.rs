@@ -8,10 +8,17 @@ use super::*;
 fn check(name: &str, value: u64) {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 100));
-    chain.ok(COUNCIL, crate::council::Act::ModuleParameters(vec![(name.into(), value)]).body());
     chain.ok(
         COUNCIL,
-        crate::council::Act::Membership { keys: (20..24).map(public).collect(), joining: vec![] }.body(),
+        crate::council::Act::ModuleParameters(vec![(name.into(), value)]).body(),
+    );
+    chain.ok(
+        COUNCIL,
+        crate::council::Act::Membership {
+            keys: (20..24).map(public).collect(),
+            joining: vec![],
+        }
+        .body(),
     );
     chain.epoch = Epoch(1);
     chain.wait(DAY);
@@ -31,8 +38,12 @@ fn check(name: &str, value: u64) {
             chain.ok(GATEWAY, attest(BOB, largest, "a"));
         }
         "reserve.daily_limit" => {
-            let codes = (0..11).map(|n| chain.code(GATEWAY, attest(BOB, 10_000_000_000, &n.to_string())));
-            assert_eq!(codes.filter(|code| *code == 0).count(), if value == 0 { 0 } else { 11 });
+            let codes =
+                (0..11).map(|n| chain.code(GATEWAY, attest(BOB, 10_000_000_000, &n.to_string())));
+            assert_eq!(
+                codes.filter(|code| *code == 0).count(),
+                if value == 0 { 0 } else { 11 }
+            );
         }
         "reserve.withdrawal_fee_bps" => {
             chain.ok(BOB, withdraw(10_000, "a"));
@@ -45,7 +56,10 @@ fn check(name: &str, value: u64) {
         }
         "exchange.rate_delay_s" => {
             chain.ok(TEA, set_rate(TEA, 1_100_000, DAY));
-            let rate = Reader(&chain.state).get(&crate::exchange::RATES, &account(TEA)).unwrap().unwrap();
+            let rate = Reader(&chain.state)
+                .get(&crate::exchange::RATES, &account(TEA))
+                .unwrap()
+                .unwrap();
             assert_eq!(
                 [ms + chain.time() - 1, ms + chain.time()].map(|at| rate.at(at).price),
                 [PRICES[0], 1_100_000]
@@ -53,7 +67,10 @@ fn check(name: &str, value: u64) {
         }
         "exchange.max_change_bps" => {
             assert_eq!(
-                [1, 0].map(|above| chain.code(TEA, set_rate(TEA, PRICES[0] + share(PRICES[0]) + above, DAY))),
+                [1, 0].map(|above| chain.code(
+                    TEA,
+                    set_rate(TEA, PRICES[0] + share(PRICES[0]) + above, DAY)
+                )),
                 [1102, 0]
             );
         }
@@ -109,11 +126,16 @@ fn check(name: &str, value: u64) {
 
 #[test]
 fn every_parameter_works_at_both_ends_and_is_rejected_beyond_them() {
-    let is_business =
-        |name: &str| ["reserve.", "exchange.", "settlement."].iter().any(|module| name.starts_with(module));
+    let is_business = |name: &str| {
+        ["reserve.", "exchange.", "settlement."]
+            .iter()
+            .any(|module| name.starts_with(module))
+    };
 
-    for parameter in
-        Modules.parameters().iter().filter(|parameter| is_business(parameter.name) && parameter.since == 2)
+    for parameter in Modules
+        .parameters()
+        .iter()
+        .filter(|parameter| is_business(parameter.name) && parameter.since == 2)
     {
         let name = parameter.name;
         let (min, max) = parameter.range;
@@ -121,7 +143,10 @@ fn every_parameter_works_at_both_ends_and_is_rejected_beyond_them() {
         [min, max].into_iter().for_each(|value| check(name, value));
         for beyond in min.checked_sub(1).into_iter().chain([max + 1]) {
             let set = crate::council::Act::ModuleParameters(vec![(name.into(), beyond)]);
-            assert_eq!(Chain::bare(json!({})).code(COUNCIL, set.body()), Code::OutOfBounds as u16);
+            assert_eq!(
+                Chain::bare(json!({})).code(COUNCIL, set.body()),
+                Code::OutOfBounds as u16
+            );
         }
     }
 }

@@ -7,14 +7,39 @@ use super::*;
 #[test]
 fn every_action_succeeds_for_exactly_its_roles() {
     let mut chain = Chain::consortium();
-    let everyone = [TEA, NOODLE, GATEWAY, ARBITER, TILL, FINANCE, ALICE, BROKER, MAKER, COUNCIL];
+    let everyone = [
+        TEA, NOODLE, GATEWAY, ARBITER, TILL, FINANCE, ALICE, BROKER, MAKER, COUNCIL,
+    ];
     // Everyone gets funds, points and a link, so that only the role can make an action fail.
     for who in everyone {
-        let id = if who == COUNCIL { council() } else { account(who) };
+        let id = if who == COUNCIL {
+            council()
+        } else {
+            account(who)
+        };
         let member = MemberId([who; 16]);
-        chain.ok(GATEWAY, Reserve::Attest { to: id, units: FUNDS, reference: who.to_string() }.body());
-        chain.ok(TEA, award(TEA, &who.to_string(), Customer::Member(member), 100));
-        chain.ok(TEA, Points::OfferLink { merchant: account(TEA), member, account: id }.body());
+        chain.ok(
+            GATEWAY,
+            Reserve::Attest {
+                to: id,
+                units: FUNDS,
+                reference: who.to_string(),
+            }
+            .body(),
+        );
+        chain.ok(
+            TEA,
+            award(TEA, &who.to_string(), Customer::Member(member), 100),
+        );
+        chain.ok(
+            TEA,
+            Points::OfferLink {
+                merchant: account(TEA),
+                member,
+                account: id,
+            }
+            .body(),
+        );
         chain.ok(who, accept(TEA));
     }
     chain.ok(ALICE, mint(TEA, 5));
@@ -32,19 +57,62 @@ fn every_action_succeeds_for_exactly_its_roles() {
         (admit(BOB, Role::Broker), council),
         (set_status(TEA, Status::Suspended), council),
         (
-            Membership::Delegate { account: account(BOB), right: Right::Till, daily_limit: 1 }.body(),
+            Membership::Delegate {
+                account: account(BOB),
+                right: Right::Till,
+                daily_limit: 1,
+            }
+            .body(),
             &[TEA, NOODLE],
         ),
-        (Membership::Dismiss { account: account(TILL) }.body(), &[TEA]),
+        (
+            Membership::Dismiss {
+                account: account(TILL),
+            }
+            .body(),
+            &[TEA],
+        ),
         (award(TEA, "new", wallet(BOB), 1), till),
-        (record(TEA, "new", Change::Reverse { sale: ALICE.to_string(), units: Some(1) }), till),
-        (record(TEA, "new", Change::Deduct { member, units: 1 }), till),
-        (record(TEA, "new", Change::Redeem { member, units: 1 }), till),
+        (
+            record(
+                TEA,
+                "new",
+                Change::Reverse {
+                    sale: ALICE.to_string(),
+                    units: Some(1),
+                },
+            ),
+            till,
+        ),
+        (
+            record(TEA, "new", Change::Deduct { member, units: 1 }),
+            till,
+        ),
+        (
+            record(TEA, "new", Change::Redeem { member, units: 1 }),
+            till,
+        ),
         (offer(TEA, 99, BOB), till),
-        (Points::Redeem { merchant: tea, units: 1, reference: "new".into() }.body(), &everyone),
+        (
+            Points::Redeem {
+                merchant: tea,
+                units: 1,
+                reference: "new".into(),
+            }
+            .body(),
+            &everyone,
+        ),
         (accept(TEA), &everyone),
         (give_back(TEA, 1), &everyone),
-        (Reserve::List { merchant: tea, ceiling: 1, haircut_bps: 0 }.body(), council),
+        (
+            Reserve::List {
+                merchant: tea,
+                ceiling: 1,
+                haircut_bps: 0,
+            }
+            .body(),
+            council,
+        ),
         (attest(BOB, 1, "new"), &[GATEWAY]),
         (withdraw(1, "new"), &everyone),
         (Reserve::Pay { withdrawal: 1 }.body(), &[GATEWAY]),
@@ -61,30 +129,64 @@ fn every_action_succeeds_for_exactly_its_roles() {
         (dispute(TEA, 1), finance),
     ];
     let succeeding = |chain: &Chain, body: &Body| {
-        Vec::from_iter(everyone.into_iter().filter(|who| chain.copy().code(*who, body.clone()) == 0))
+        Vec::from_iter(
+            everyone
+                .into_iter()
+                .filter(|who| chain.copy().code(*who, body.clone()) == 0),
+        )
     };
     for (body, expected) in &table {
-        assert_eq!(succeeding(&chain, body), *expected, "{}", crate::describe(body));
+        assert_eq!(
+            succeeding(&chain, body),
+            *expected,
+            "{}",
+            crate::describe(body)
+        );
     }
     assert_eq!(succeeding(&chain, &rule(NOODLE, 1, 0)), [ARBITER]);
     let roles = vec![Role::Merchant, Role::Arbiter];
     chain.ok(
         COUNCIL,
-        Membership::Admit { account: account(NOODLE), name: "both".into(), roles, deposit: 0 }.body(),
+        Membership::Admit {
+            account: account(NOODLE),
+            name: "both".into(),
+            roles,
+            deposit: 0,
+        }
+        .body(),
     );
     assert_eq!(chain.code(NOODLE, rule(NOODLE, 1, 0)), 1206);
 
     let mut chain = Chain::bare(json!({}));
     assert_eq!(succeeding(&chain, &founding()[0].1), council);
-    founding().into_iter().take(7).for_each(|(who, body)| chain.ok(who, body));
+    founding()
+        .into_iter()
+        .take(7)
+        .for_each(|(who, body)| chain.ok(who, body));
     assert_eq!(succeeding(&chain, &create_points("NEW", 0)), [TEA, NOODLE]);
-    assert_eq!(chain.code(COUNCIL, Reserve::Open { symbol: "OTHER".into() }.body()), 1001);
+    assert_eq!(
+        chain.code(
+            COUNCIL,
+            Reserve::Open {
+                symbol: "OTHER".into()
+            }
+            .body()
+        ),
+        1001
+    );
 }
 
 #[test]
 fn a_merchant_cannot_issue_its_points_around_the_module() {
-    let issue = Act::Issue { asset: asset(TEA), to: account(TEA), units: 1 };
-    assert_eq!(Chain::consortium().code(TEA, issue.body()), Code::NotIssuer as u16);
+    let issue = Act::Issue {
+        asset: asset(TEA),
+        to: account(TEA),
+        units: 1,
+    };
+    assert_eq!(
+        Chain::consortium().code(TEA, issue.body()),
+        Code::NotIssuer as u16
+    );
 }
 
 #[test]
@@ -109,24 +211,47 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
     let shop = 40;
     let till = 41;
     let customer = 42;
-    let has_permit =
-        |chain: &Chain, who| Reader(&chain.state).get(&PERMITS, &account(who)).unwrap().is_some();
-    founding().into_iter().for_each(|(who, body)| chain.ok(who, body));
+    let has_permit = |chain: &Chain, who| {
+        Reader(&chain.state)
+            .get(&PERMITS, &account(who))
+            .unwrap()
+            .is_some()
+    };
+    founding()
+        .into_iter()
+        .for_each(|(who, body)| chain.ok(who, body));
     chain.ok(COUNCIL, admit(shop, Role::Merchant));
     for who in [till, ALICE] {
         chain.ok(
             shop,
-            Membership::Delegate { account: account(who), right: Right::Till, daily_limit: 1 }.body(),
+            Membership::Delegate {
+                account: account(who),
+                right: Right::Till,
+                daily_limit: 1,
+            }
+            .body(),
         );
     }
     chain.ok(TEA, award(TEA, "a", wallet(customer), 5));
     let alone = chain.by(customer, sell(TEA, 5));
     assert_eq!(chain.one(alone.clone()), Err(Skipped::NotPermitted));
-    let sponsored = signed(Unsigned { fee_payer: Some(account(till)), ..alone.unsigned }, &[customer, till]);
-    assert_eq!((chain.one(sponsored), chain.has(customer, POINT)), (Ok((0, 0)), 500));
+    let sponsored = signed(
+        Unsigned {
+            fee_payer: Some(account(till)),
+            ..alone.unsigned
+        },
+        &[customer, till],
+    );
+    assert_eq!(
+        (chain.one(sponsored), chain.has(customer, POINT)),
+        (Ok((0, 0)), 500)
+    );
     chain.ok(COUNCIL, set_status(shop, Status::Revoked));
     // Alice had her permit from the genesis.
-    assert_eq!([shop, till, ALICE].map(|who| has_permit(&chain, who)), [false, false, true]);
+    assert_eq!(
+        [shop, till, ALICE].map(|who| has_permit(&chain, who)),
+        [false, false, true]
+    );
     assert_eq!(chain.code(COUNCIL, set_status(shop, Status::Active)), 802);
     assert_eq!(chain.code(ALICE, award(shop, "b", wallet(BOB), 1)), 803);
 }
@@ -180,7 +305,13 @@ fn another_module_cannot_reclaim_issue_or_post() {
         }),
     ];
     for (number, intruder) in intruders.iter().enumerate() {
-        let transaction = chain.by(0, Body { module: 99, payload: Vec::new() });
+        let transaction = chain.by(
+            0,
+            Body {
+                module: 99,
+                payload: Vec::new(),
+            },
+        );
         let outcomes = chain.run_with(intruder, vec![transaction]).outcomes;
         assert!(
             matches!(&outcomes[0], Outcome::Done(done) if done.code == Fault::Forbidden as u16),

@@ -6,18 +6,39 @@ use crate::points::MAX_ENTRIES;
 #[test]
 fn a_reversal_that_finds_too_few_points_leaves_a_debt() {
     let mut chain = Chain::consortium();
-    let reverse = |reference, units| record(TEA, reference, Change::Reverse { sale: "sale".into(), units });
+    let reverse = |reference, units| {
+        record(
+            TEA,
+            reference,
+            Change::Reverse {
+                sale: "sale".into(),
+                units,
+            },
+        )
+    };
     assert_eq!(chain.code(TEA, reverse("r1", None)), 903);
     chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 100));
     assert_eq!(chain.code(TEA, award(TEA, "sale", wallet(ALICE), 101)), 902);
-    chain.ok(ALICE, Act::Transfer { asset: asset(TEA), outputs: vec![(account(BOB), 70)] }.body());
+    chain.ok(
+        ALICE,
+        Act::Transfer {
+            asset: asset(TEA),
+            outputs: vec![(account(BOB), 70)],
+        }
+        .body(),
+    );
     chain.ok(TEA, reverse("r1", Some(20)));
     assert_eq!(chain.code(TEA, reverse("r2", Some(81))), 904);
     for _ in 0..2 {
         chain.ok(TEA, reverse("r2", None));
     }
     assert_eq!(chain.code(TEA, reverse("r3", None)), 904);
-    let state = |chain: &Chain| (chain.has(ALICE, asset(TEA)), chain.card(TEA, wallet(ALICE)).debt);
+    let state = |chain: &Chain| {
+        (
+            chain.has(ALICE, asset(TEA)),
+            chain.card(TEA, wallet(ALICE)).debt,
+        )
+    };
     assert_eq!((state(&chain), chain.has(BOB, asset(TEA))), ((0, 70), 70));
     chain.ok(TEA, award(TEA, "later", wallet(ALICE), 75));
     assert_eq!(state(&chain), (5, 0));
@@ -36,9 +57,31 @@ fn link_needs_both_parties_and_limits_reversals_to_linked_points() {
     assert_eq!(chain.code(TILL, offer(TEA, 1, BOB)), 803);
     chain.ok(TEA, award(TEA, "b", number(1), 10));
     chain.ok(ALICE, give_back(TEA, 15));
-    assert_eq!((chain.has(ALICE, asset(TEA)), chain.card(TEA, number(1)).balance), (135, 15));
-    chain.ok(TEA, record(TEA, "c", Change::Deduct { member: MemberId([1; 16]), units: 1000 }));
-    assert_eq!((chain.has(ALICE, asset(TEA)), chain.card(TEA, number(1)).debt), (100, 950));
+    assert_eq!(
+        (
+            chain.has(ALICE, asset(TEA)),
+            chain.card(TEA, number(1)).balance
+        ),
+        (135, 15)
+    );
+    chain.ok(
+        TEA,
+        record(
+            TEA,
+            "c",
+            Change::Deduct {
+                member: MemberId([1; 16]),
+                units: 1000,
+            },
+        ),
+    );
+    assert_eq!(
+        (
+            chain.has(ALICE, asset(TEA)),
+            chain.card(TEA, number(1)).debt
+        ),
+        (100, 950)
+    );
 }
 
 #[test]
@@ -46,14 +89,38 @@ fn the_largest_batch_fits_a_transaction_and_is_atomic() {
     let mut chain = Chain::consortium();
     let entry = |n: usize| Entry {
         reference: format!("{n:0>128}"),
-        change: Change::Award { customer: wallet(n as u8 % 200), units: 1 },
+        change: Change::Award {
+            customer: wallet(n as u8 % 200),
+            units: 1,
+        },
     };
-    let batch = |entries: Vec<Entry>| Points::Record { merchant: account(TEA), entries }.body();
+    let batch = |entries: Vec<Entry>| {
+        Points::Record {
+            merchant: account(TEA),
+            entries,
+        }
+        .body()
+    };
     let largest = batch((0..MAX_ENTRIES).map(entry).collect());
     assert!(encode(&chain.by(TEA, largest.clone())).len() <= wmall_ledger::MAX_TRANSACTION);
     chain.ok(TEA, largest);
-    assert_eq!(chain.code(TEA, batch((0..=MAX_ENTRIES).map(entry).collect())), Code::OutOfBounds as u16);
-    assert_eq!(chain.code(TEA, batch(vec![entry(256), Entry { change: entry(2).change, ..entry(1) }])), 902);
+    assert_eq!(
+        chain.code(TEA, batch((0..=MAX_ENTRIES).map(entry).collect())),
+        Code::OutOfBounds as u16
+    );
+    assert_eq!(
+        chain.code(
+            TEA,
+            batch(vec![
+                entry(256),
+                Entry {
+                    change: entry(2).change,
+                    ..entry(1)
+                }
+            ])
+        ),
+        902
+    );
     assert_eq!(chain.has(0, asset(TEA)), 2);
 }
 
@@ -69,11 +136,21 @@ fn a_withdrawal_is_paid_declined_or_returned() {
     chain.ok(GATEWAY, Reserve::Decline { withdrawal: 2 }.body());
     chain.wait(3 * DAY);
     for withdrawal in 1..=3 {
-        assert_eq!(chain.code(GATEWAY, Reserve::Pay { withdrawal }.body()), 1004);
+        assert_eq!(
+            chain.code(GATEWAY, Reserve::Pay { withdrawal }.body()),
+            1004
+        );
     }
-    assert_eq!((chain.has(ALICE, POINT), chain.held(&fee_pot(), POINT)), (FUNDS - 10_012, 11));
+    assert_eq!(
+        (chain.has(ALICE, POINT), chain.held(&fee_pot(), POINT)),
+        (FUNDS - 10_012, 11)
+    );
     chain.ok(COUNCIL, admit(BROKER, Role::Gateway));
-    let elsewhere = Reserve::Withdraw { gateway: account(BROKER), units: 1, reference: "4".into() };
+    let elsewhere = Reserve::Withdraw {
+        gateway: account(BROKER),
+        units: 1,
+        reference: "4".into(),
+    };
     assert_eq!(chain.code(ALICE, elsewhere.body()), 1003);
 }
 
@@ -92,9 +169,16 @@ fn minting_stops_at_the_ceiling_and_when_the_basket_loses_value() {
     assert_eq!(chain.code(ALICE, unmint(TEA, 201)), 1008);
     // The points are worth 15,800, but 16,000 were minted against them.
     chain.ok(ALICE, unmint(TEA, 200));
-    let backing =
-        crate::query("reserve", json!({ "backing": { "at_ms": chain.time() } }), &chain.state).unwrap();
-    assert_eq!((&backing["minted"], chain.has(ALICE, POINT)), (&json!("0"), FUNDS));
+    let backing = crate::query(
+        "reserve",
+        json!({ "backing": { "at_ms": chain.time() } }),
+        &chain.state,
+    )
+    .unwrap();
+    assert_eq!(
+        (&backing["minted"], chain.has(ALICE, POINT)),
+        (&json!("0"), FUNDS)
+    );
 }
 
 #[test]
@@ -124,7 +208,8 @@ fn rate_changes_are_delayed_and_limited_and_rates_expire() {
     chain.wait(DAY + HOUR);
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     assert_eq!(
-        [sell(TEA, 1), buy(TEA, 1), convert(TEA, 1), mint(TEA, 1)].map(|body| chain.code(ALICE, body)),
+        [sell(TEA, 1), buy(TEA, 1), convert(TEA, 1), mint(TEA, 1)]
+            .map(|body| chain.code(ALICE, body)),
         [1101; 4]
     );
     // A suspended merchant still has to buy its points back, as far as its deposit goes.
@@ -144,11 +229,35 @@ fn a_conversion_is_atomic_limited_and_counts_once() {
     let to = account(NOODLE);
     let quote = json!({ "quote": { "from": from, "to": to, "units": "5", "at_ms": chain.time() } });
     // 500 units of POINT buy 134 units at 3.7 × 1.005, which cost 499.
-    assert_eq!(crate::query("exchange", quote, &chain.state), Ok(json!("134")));
-    let convert = |limit| Trade::Convert { from, to, units: 5, limit, reference: "swap".into() }.body();
-    assert_eq!([135, 134, 200].map(|limit| chain.code(ALICE, convert(limit))), [1104, 0, 0]);
-    assert_eq!([asset(TEA), asset(NOODLE), POINT].map(|asset| chain.has(ALICE, asset)), [5, 134, FUNDS + 1]);
-    assert_eq!((chain.deposit(NOODLE).open.closing, chain.held(&fee_pot(), POINT)), (REQUIRED + 496, 3));
+    assert_eq!(
+        crate::query("exchange", quote, &chain.state),
+        Ok(json!("134"))
+    );
+    let convert = |limit| {
+        Trade::Convert {
+            from,
+            to,
+            units: 5,
+            limit,
+            reference: "swap".into(),
+        }
+        .body()
+    };
+    assert_eq!(
+        [135, 134, 200].map(|limit| chain.code(ALICE, convert(limit))),
+        [1104, 0, 0]
+    );
+    assert_eq!(
+        [asset(TEA), asset(NOODLE), POINT].map(|asset| chain.has(ALICE, asset)),
+        [5, 134, FUNDS + 1]
+    );
+    assert_eq!(
+        (
+            chain.deposit(NOODLE).open.closing,
+            chain.held(&fee_pot(), POINT)
+        ),
+        (REQUIRED + 496, 3)
+    );
 }
 
 #[test]
@@ -158,12 +267,21 @@ fn an_overdue_shortfall_stops_awards_but_not_sales() {
     chain.ok(ALICE, sell(TEA, 300));
     chain.wait(30 * DAY);
     // The mean of 60,000, 60,000 and 30,000, and the deposit less the sale and its fee.
-    assert_eq!((chain.deposit(TEA).required, chain.deposit(TEA).open.closing), (50_000, 29_910));
+    assert_eq!(
+        (chain.deposit(TEA).required, chain.deposit(TEA).open.closing),
+        (50_000, 29_910)
+    );
     chain.wait(7 * DAY - 2);
     chain.ok(TEA, award(TEA, "b", wallet(ALICE), 1));
     assert_eq!(chain.code(TEA, award(TEA, "c", wallet(ALICE), 1)), 1202);
-    assert_eq!(crate::settlement::overdue(Reader(&chain.state), chain.time()), Ok(vec!["member 1".into()]));
-    assert_eq!([buy(TEA, 1), convert(TEA, 1)].map(|body| chain.code(ALICE, body)), [1202, 0]);
+    assert_eq!(
+        crate::settlement::overdue(Reader(&chain.state), chain.time()),
+        Ok(vec!["member 1".into()])
+    );
+    assert_eq!(
+        [buy(TEA, 1), convert(TEA, 1)].map(|body| chain.code(ALICE, body)),
+        [1202, 0]
+    );
     chain.ok(TEA, deposit(TEA, 50_000 - 29_810 - 1));
     assert_eq!(chain.code(TEA, award(TEA, "c", wallet(ALICE), 1)), 1202);
     chain.ok(TEA, deposit(TEA, 1));
@@ -187,14 +305,25 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
     assert_eq!(chain.code(TEA, dispute(TEA, 1)), 1204);
     chain.wait(30 * DAY);
     let statement = chain.closed(TEA, 1).unwrap();
-    assert_eq!((statement.period.net(), statement.hash), (40_000 - 180, chain.deposit(TEA).open.previous));
+    assert_eq!(
+        (statement.period.net(), statement.hash),
+        (40_000 - 180, chain.deposit(TEA).open.previous)
+    );
     // The requirement is 43,334. The net is not part of the excess.
     assert_eq!(chain.deposit(TEA).excess(), REQUIRED - 43_334);
-    let paid = |chain: &Chain| (chain.has(TEA, POINT) - (FUNDS - REQUIRED), chain.held(&fee_pot(), POINT));
+    let paid = |chain: &Chain| {
+        (
+            chain.has(TEA, POINT) - (FUNDS - REQUIRED),
+            chain.held(&fee_pot(), POINT),
+        )
+    };
 
     let mut undisputed = chain.copy();
     undisputed.wait(3 * DAY);
-    assert_eq!((paid(&undisputed), undisputed.code(TEA, dispute(TEA, 1))), ((39_820, 180), 1204));
+    assert_eq!(
+        (paid(&undisputed), undisputed.code(TEA, dispute(TEA, 1))),
+        ((39_820, 180), 1204)
+    );
 
     assert_eq!(chain.code(ARBITER, rule(TEA, 1, 0)), 1205);
     chain.ok(TEA, dispute(TEA, 1));
@@ -209,7 +338,10 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
         [Code::OutOfBounds as u16, 0, 1205]
     );
     chain.wait(DAY);
-    assert_eq!((paid(&chain), chain.deposit(TEA).open.closing), ((39_820, 100), REQUIRED + 80));
+    assert_eq!(
+        (paid(&chain), chain.deposit(TEA).open.closing),
+        ((39_820, 100), REQUIRED + 80)
+    );
 }
 
 proptest! {

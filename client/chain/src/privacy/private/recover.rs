@@ -46,8 +46,10 @@ impl PrivateRecords<'_> {
                     outcome = outcome.and(self.delete(&record.id).await);
                 } else if let Some(opened) = if_readable(self.read_file(&record.id).await)? {
                     let condition = Condition::Match(opened.id);
-                    outcome = outcome
-                        .and(self.pass_on(&record.id, opened, &audience, Regrant::Added, condition).await);
+                    outcome = outcome.and(
+                        self.pass_on(&record.id, opened, &audience, Regrant::Added, condition)
+                            .await,
+                    );
                 } else {
                     missing.insert(record.id);
                     authors.insert(record.author);
@@ -64,19 +66,25 @@ impl PrivateRecords<'_> {
                 None => self.store.get(&Source::File(*file), None).await,
             };
             let opened = match download {
-                Err(error) if error.code() == wmall_proto::ErrorCode::Denied => return Err(error.into()),
+                Err(error) if error.code() == wmall_proto::ErrorCode::Denied => {
+                    return Err(error.into());
+                }
                 Err(error) => Err(error.into()),
                 Ok(download) => self.decrypt(download, None).await,
             };
-            let Some(opened) = if_readable(opened)? else { continue };
+            let Some(opened) = if_readable(opened)? else {
+                continue;
+            };
             let found = authors
                 .iter()
                 .flat_map(|author| self.commitments(author, &opened.plain))
                 .map(|(_, id)| id)
                 .find(|id| missing.remove(id));
             if let Some(id) = found {
-                outcome = outcome
-                    .and(self.pass_on(&id, opened, &audience, Regrant::Removed, Condition::None).await);
+                outcome = outcome.and(
+                    self.pass_on(&id, opened, &audience, Regrant::Removed, Condition::None)
+                        .await,
+                );
             }
         }
         outcome.map(|()| missing.into_iter().collect())

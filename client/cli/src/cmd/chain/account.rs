@@ -53,7 +53,10 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
 /// Returns the address of an account, or its name if it belongs to the ledger.
 pub(crate) fn address(id: impl Into<Hex>) -> String {
     let id = AccountId(id.into().0);
-    account_name(&id).map_or_else(|| id.address(), |name| format!("({})", name.trim_start_matches("the ")))
+    account_name(&id).map_or_else(
+        || id.address(),
+        |name| format!("({})", name.trim_start_matches("the ")),
+    )
 }
 
 /// An account that is to receive funds or rights.
@@ -69,7 +72,10 @@ impl std::str::FromStr for Recipient {
 
     fn from_str(text: &str) -> Result<Self, BadAddress> {
         let id: AccountId = text.parse()?;
-        Ok(Self { id, is_address: text.trim().eq_ignore_ascii_case(&id.address()) })
+        Ok(Self {
+            id,
+            is_address: text.trim().eq_ignore_ascii_case(&id.address()),
+        })
     }
 }
 
@@ -88,16 +94,24 @@ impl Recipient {
         let owner = AccountId::of(&self.id.0);
         let genesis = chain.genesis();
         let is_used = async |account: AccountId| {
-            let found = chain.any().await.ok()?.account(account.into(), None).await.ok()?;
+            let found = chain
+                .any()
+                .await
+                .ok()?
+                .account(account.into(), None)
+                .await
+                .ok()?;
             Some(!found.holdings.is_empty() || found.nonces.iter().any(|nonce| *nonce > 0))
         };
-        let mut founders =
-            genesis.validators.iter().map(|validator| &validator.key).chain(&genesis.council.keys);
+        let mut founders = genesis
+            .validators
+            .iter()
+            .map(|validator| &validator.key)
+            .chain(&genesis.council.keys);
         let is_founder = founders.any(|key| *key == self.id.0);
         if !self.is_address && (is_founder || is_used(owner).await == Some(true)) {
-            return Err(
-                Failure::usage(BadAddress::KeyAsAccount(owner)).hint("nothing was sent; use the address")
-            );
+            return Err(Failure::usage(BadAddress::KeyAsAccount(owner))
+                .hint("nothing was sent; use the address"));
         }
         if !self.is_address
             && std::io::IsTerminal::is_terminal(&std::io::stderr())

@@ -33,13 +33,25 @@ pub(crate) struct AllowanceLeft {
     left: Option<u64>,
 }
 
-pub(super) async fn run(context: &Context, chain: &ChainClient, command: AllowanceCommand) -> Outcome {
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: AllowanceCommand,
+) -> Outcome {
     match command {
-        AllowanceCommand::Grant { account, units, execute: args } => {
+        AllowanceCommand::Grant {
+            account,
+            units,
+            execute: args,
+        } => {
             execute(
                 context,
                 chain,
-                Act::Sponsor { account: account.checked(chain).await?, units }.body(),
+                Act::Sponsor {
+                    account: account.checked(chain).await?,
+                    units,
+                }
+                .body(),
                 &args,
             )
             .await
@@ -47,7 +59,9 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: Allowan
         AllowanceCommand::Show { account } => {
             let left = chain.allowance(&id_of(account)?).await?;
             context.format.print(&AllowanceLeft { left }, |_| {
-                left.map_or("this account needs no allowance".into(), |left| format!("{left} units are left"))
+                left.map_or("this account needs no allowance".into(), |left| {
+                    format!("{left} units are left")
+                })
             })
         }
     }

@@ -25,7 +25,10 @@ impl std::str::FromStr for AssetOf {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.trim().parse().map(|id| Self::Id(AssetId(id))).or_else(|_| parse_symbol(text).map(Self::Symbol))
+        text.trim()
+            .parse()
+            .map(|id| Self::Id(AssetId(id)))
+            .or_else(|_| parse_symbol(text).map(Self::Symbol))
     }
 }
 
@@ -77,7 +80,9 @@ fn parse_units(text: &str) -> Result<u64, String> {
 impl AmountArgs {
     /// Returns the asset's id, and the quantity in units.
     pub(crate) async fn of(&self, chain: &ChainClient, asset: &AssetOf) -> Outcome<(AssetId, u64)> {
-        let Some(amount) = &self.amount else { return Ok((asset.id(chain).await?, self.units.unwrap_or(0))) };
+        let Some(amount) = &self.amount else {
+            return Ok((asset.id(chain).await?, self.units.unwrap_or(0)));
+        };
         let info = asset.info(chain).await?;
         Ok((info.id, parse_amount(amount, info.asset.decimals)?))
     }
@@ -95,9 +100,18 @@ impl Labels {
     /// Looks the assets up. One that cannot be proven, as with validators of an older release, is shown in units.
     pub(crate) async fn of(chain: &ChainClient, assets: impl IntoIterator<Item = AssetId>) -> Self {
         let assets = BTreeSet::from_iter(assets).into_iter().take(MAX_LABELS);
-        let found: Vec<_> =
-            stream::iter(assets).map(|id| chain.asset(id)).buffered(CONCURRENT_LOOKUPS).collect().await;
-        Self(found.into_iter().flatten().map(|info| (info.id, info)).collect())
+        let found: Vec<_> = stream::iter(assets)
+            .map(|id| chain.asset(id))
+            .buffered(CONCURRENT_LOOKUPS)
+            .collect()
+            .await;
+        Self(
+            found
+                .into_iter()
+                .flatten()
+                .map(|info| (info.id, info))
+                .collect(),
+        )
     }
 
     /// Calls `render` twice: to find the assets that it names, and then with their symbols and decimals.
@@ -112,10 +126,16 @@ impl Labels {
             }
             None
         });
-        let lookups = stream::iter(&merchants).take(MAX_LABELS).map(|merchant| chain.points(merchant));
+        let lookups = stream::iter(&merchants)
+            .take(MAX_LABELS)
+            .map(|merchant| chain.points(merchant));
         let programs: Vec<_> = lookups.buffered(CONCURRENT_LOOKUPS).collect().await;
-        let points =
-            BTreeMap::from_iter(programs.iter().flatten().map(|found| (found.merchant, found.asset)));
+        let points = BTreeMap::from_iter(
+            programs
+                .iter()
+                .flatten()
+                .map(|found| (found.merchant, found.asset)),
+        );
         assets.extend(points.values());
         let labels = Self::of(chain, assets).await;
         render(&mut |part| match part {
@@ -143,9 +163,13 @@ impl Labels {
 
     /// Returns a text such as `2.50 TEA`.
     pub(crate) fn show(&self, asset: AssetId, units: u64) -> String {
-        let Some(info) = self.get(asset) else { return format!("{units} units of asset {asset}") };
-        let name =
-            info.terms.as_ref().map_or_else(|| format!("of asset {asset}"), |terms| terms.symbol.clone());
+        let Some(info) = self.get(asset) else {
+            return format!("{units} units of asset {asset}");
+        };
+        let name = info
+            .terms
+            .as_ref()
+            .map_or_else(|| format!("of asset {asset}"), |terms| terms.symbol.clone());
         format!("{} {name}", show_amount(units, info.asset.decimals))
     }
 }
@@ -164,13 +188,20 @@ mod tests {
 
     #[test]
     fn an_amount_is_exact_or_rejected_with_the_reason() {
-        for (text, decimals, units) in
-            [("2.50", 2, 250), ("2.5", 2, 250), ("3", 2, 300), (" .07 ", 2, 7), ("7", 0, 7)]
-        {
+        for (text, decimals, units) in [
+            ("2.50", 2, 250),
+            ("2.5", 2, 250),
+            ("3", 2, 300),
+            (" .07 ", 2, 7),
+            ("7", 0, 7),
+        ] {
             assert_eq!(parse_amount(text, decimals).unwrap(), units);
         }
         for (units, decimals) in [(0, 0), (5, 18), (250, 2), (u64::MAX, 4)] {
-            assert_eq!(parse_amount(&show_amount(units, decimals), decimals).unwrap(), units);
+            assert_eq!(
+                parse_amount(&show_amount(units, decimals), decimals).unwrap(),
+                units
+            );
         }
         for (text, reason) in [
             ("1,000", "ambiguous"),
@@ -182,7 +213,10 @@ mod tests {
             ("1.2.3", "not an amount"),
             ("184467440737095517", "too large"),
         ] {
-            assert!(format!("{:?}", parse_amount(text, 2)).contains(reason), "{text}");
+            assert!(
+                format!("{:?}", parse_amount(text, 2)).contains(reason),
+                "{text}"
+            );
         }
     }
 }

@@ -109,17 +109,31 @@ pub(crate) struct Shown {
     issuer: Hex,
 }
 
-const COLUMNS: &[&str] = &["id", "symbol", "name", "decimals", "supply", "cap", "freezable", "issuer"];
+const COLUMNS: &[&str] = &[
+    "id",
+    "symbol",
+    "name",
+    "decimals",
+    "supply",
+    "cap",
+    "freezable",
+    "issuer",
+];
 
 impl Shown {
     fn row(&self) -> Vec<String> {
         vec![
             self.id.to_string(),
-            self.symbol.as_deref().unwrap_or("-").escape_debug().to_string(),
+            self.symbol
+                .as_deref()
+                .unwrap_or("-")
+                .escape_debug()
+                .to_string(),
             printable(&self.name),
             self.decimals.to_string(),
             show_amount(self.supply, self.decimals),
-            self.cap.map_or("-".into(), |cap| show_amount(cap, self.decimals)),
+            self.cap
+                .map_or("-".into(), |cap| show_amount(cap, self.decimals)),
             if self.freezable { "yes" } else { "no" }.into(),
             address(self.issuer),
         ]
@@ -127,52 +141,112 @@ impl Shown {
 }
 
 fn malformed(error: serde_json::Error) -> Failure {
-    Failure::local("cannot read the validator's description of an asset", &error)
+    Failure::local(
+        "cannot read the validator's description of an asset",
+        &error,
+    )
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCommand) -> Outcome {
     match command {
-        AssetCommand::Create { symbol, name, decimals, cap, freezable, execute: args } => {
+        AssetCommand::Create {
+            symbol,
+            name,
+            decimals,
+            cap,
+            freezable,
+            execute: args,
+        } => {
             let name = name.unwrap_or_else(|| symbol.clone());
             let cap = cap.map(|cap| parse_amount(&cap, decimals)).transpose()?;
-            let act = issuers::Act::Create { name, decimals, terms: AssetTerms { symbol, cap, freezable } };
+            let act = issuers::Act::Create {
+                name,
+                decimals,
+                terms: AssetTerms {
+                    symbol,
+                    cap,
+                    freezable,
+                },
+            };
             execute(context, chain, act.body(), &args).await
         }
-        AssetCommand::Issue { asset, to, amount, note, execute } => {
+        AssetCommand::Issue {
+            asset,
+            to,
+            amount,
+            note,
+            execute,
+        } => {
             let (asset, units) = amount.of(chain, &asset).await?;
             let to = to.checked(chain).await?;
-            let act = payments::Act::Issue { asset, to, units, note: note.note() };
+            let act = payments::Act::Issue {
+                asset,
+                to,
+                units,
+                note: note.note(),
+            };
             let plain = assets::Act::Issue { asset, to, units };
             pay(context, chain, &act, Some(plain.body()), &execute).await
         }
-        AssetCommand::Burn { asset, amount, execute: args } => {
+        AssetCommand::Burn {
+            asset,
+            amount,
+            execute: args,
+        } => {
             let (asset, units) = amount.of(chain, &asset).await?;
-            execute(context, chain, assets::Act::Burn { asset, units }.body(), &args).await
+            execute(
+                context,
+                chain,
+                assets::Act::Burn { asset, units }.body(),
+                &args,
+            )
+            .await
         }
-        AssetCommand::Set { asset, issuer, symbol, freeze, unfreeze, execute: args } => {
+        AssetCommand::Set {
+            asset,
+            issuer,
+            symbol,
+            freeze,
+            unfreeze,
+            execute: args,
+        } => {
             let asset = asset.id(chain).await?;
             let act = match (issuer, freeze.or(unfreeze)) {
-                (Some(issuer), _) => issuers::Act::SetIssuer { asset, issuer: issuer.checked(chain).await? },
+                (Some(issuer), _) => issuers::Act::SetIssuer {
+                    asset,
+                    issuer: issuer.checked(chain).await?,
+                },
                 (_, Some(account)) => issuers::Act::Freeze {
                     asset,
                     account: account.checked(chain).await?,
                     frozen: freeze.is_some(),
                 },
-                (None, None) => issuers::Act::SetSymbol { asset, symbol: symbol.unwrap_or_default() },
+                (None, None) => issuers::Act::SetSymbol {
+                    asset,
+                    symbol: symbol.unwrap_or_default(),
+                },
             };
             execute(context, chain, act.body(), &args).await
         }
         AssetCommand::Ls => {
-            let fetch =
-                async |from| Ok(chain.query_as("issuers", json!({ "assets": { "from": from } })).await?);
+            let fetch = async |from| {
+                Ok(chain
+                    .query_as("issuers", json!({ "assets": { "from": from } }))
+                    .await?)
+            };
             Listing::new(context.format, COLUMNS)
                 .by_id(fetch, |asset: &Shown| asset.id.into(), Shown::row)
                 .await
         }
         AssetCommand::Show { asset } => {
-            let shown: Shown = serde_json::from_value(json!(asset.info(chain).await?)).map_err(malformed)?;
+            let shown: Shown =
+                serde_json::from_value(json!(asset.info(chain).await?)).map_err(malformed)?;
             context.format.print(&shown, |shown| {
-                COLUMNS.iter().zip(shown.row()).map(|(name, value)| format!("{name:<11}{value}\n")).collect()
+                COLUMNS
+                    .iter()
+                    .zip(shown.row())
+                    .map(|(name, value)| format!("{name:<11}{value}\n"))
+                    .collect()
             })
         }
     }

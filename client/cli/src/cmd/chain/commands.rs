@@ -68,8 +68,12 @@ pub(crate) enum ChainCommand {
     /// Transfer an asset to another account.
     ///
     /// By default, returns once the transfer is final and its proof has been verified.
-    #[command(after_help = "wmall chain transfer --key alice.key $ACCOUNT --asset POINT --amount 2.50")]
-    #[command(override_usage = "wmall chain transfer [OPTIONS] --key <FILE> <TO> <UNITS|--amount <AMOUNT>>")]
+    #[command(
+        after_help = "wmall chain transfer --key alice.key $ACCOUNT --asset POINT --amount 2.50"
+    )]
+    #[command(
+        override_usage = "wmall chain transfer [OPTIONS] --key <FILE> <TO> <UNITS|--amount <AMOUNT>>"
+    )]
     Transfer(TransferArgs),
     /// Reserve an amount for a payee, who can then capture or void it.
     #[command(subcommand)]
@@ -248,11 +252,15 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Ready { key, address, out } => {
             council::ready(&chain, &load(&key)?, &address, &out).await
         }
-        ChainCommand::Audit { from, to, trust } => export::audit(context, &chain, from, to, trust).await,
+        ChainCommand::Audit { from, to, trust } => {
+            export::audit(context, &chain, from, to, trust).await
+        }
         ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
         ChainCommand::Recovery(command) => super::recovery::run(context, &chain, command).await,
         ChainCommand::Allowance(command) => super::allowance::run(context, &chain, command).await,
-        ChainCommand::Cancel { id, execute } => payment::cancel(context, &chain, id, &execute).await,
+        ChainCommand::Cancel { id, execute } => {
+            payment::cancel(context, &chain, id, &execute).await
+        }
         ChainCommand::Status => status::status(context, &chain).await,
         ChainCommand::Seats => seats(context, &chain).await,
         ChainCommand::Transfer(args) => payment::transfer(context, &chain, args).await,
@@ -260,11 +268,19 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Reference { sender, reference } => {
             payment::look_up(context, &chain, id_of(sender)?, &reference).await
         }
-        ChainCommand::Record { topic, file, execute } => {
+        ChainCommand::Record {
+            topic,
+            file,
+            execute,
+        } => {
             transaction::execute(
                 context,
                 &chain,
-                Record { topic, data: read_record(&file)? }.body(),
+                Record {
+                    topic,
+                    data: read_record(&file)?,
+                }
+                .body(),
                 &execute,
             )
             .await
@@ -273,9 +289,14 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
             ingest(context, &chain, &load(&sign.key)?, check, &files).await
         }
         ChainCommand::Draft(command) => super::draft::run(context, &chain, command).await,
-        ChainCommand::Submit { file, force, send: args } => {
-            let transaction: Transaction = decode(&read(&file)?)
-                .map_err(|e| Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0)))?;
+        ChainCommand::Submit {
+            file,
+            force,
+            send: args,
+        } => {
+            let transaction: Transaction = decode(&read(&file)?).map_err(|e| {
+                Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0))
+            })?;
             council::check_signed(&transaction)?;
             council::check_membership(&chain, &transaction.unsigned.body, force).await?;
             council::check_upgrade(&chain, &transaction.unsigned.body).await?;
@@ -287,7 +308,9 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Statement { account, asset } => {
             history::statement(context, &chain, id_of(account)?, asset.id(&chain).await?).await
         }
-        ChainCommand::Tx { id, out } => transaction::show(context, &chain, id, out.as_deref()).await,
+        ChainCommand::Tx { id, out } => {
+            transaction::show(context, &chain, id, out.as_deref()).await
+        }
         ChainCommand::Block { height } => {
             let block = chain.block(height).await?;
             context.format.print(&block, |block| {
@@ -296,9 +319,17 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
                     vec!["hash".into(), block.hash.to_string()],
                     vec!["parent".into(), block.parent.to_string()],
                     vec!["epoch".into(), block.epoch.to_string()],
-                    vec!["final".into(), if block.is_final { "yes" } else { "no" }.into()],
+                    vec![
+                        "final".into(),
+                        if block.is_final { "yes" } else { "no" }.into(),
+                    ],
                 ];
-                rows.extend(block.transactions.iter().map(|id| vec!["transaction".into(), id.to_string()]));
+                rows.extend(
+                    block
+                        .transactions
+                        .iter()
+                        .map(|id| vec!["transaction".into(), id.to_string()]),
+                );
                 table(&["", "block"], rows)
             })
         }
@@ -313,16 +344,15 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
 /// Reads the data of a record, and stops as soon as it exceeds the limit.
 fn read_record(file: &Path) -> Outcome<Vec<u8>> {
     let mut data = Vec::new();
-    let read =
-        std::fs::File::open(file).and_then(|file| file.take(MAX_DATA as u64 + 1).read_to_end(&mut data));
+    let read = std::fs::File::open(file)
+        .and_then(|file| file.take(MAX_DATA as u64 + 1).read_to_end(&mut data));
     if read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))? > MAX_DATA {
         let reason = format!(
             "{} is larger than a record's limit of {MAX_DATA} bytes; nothing was sent",
             file.display()
         );
-        return Err(
-            Failure::check("no_effect", reason).hint("`wmall chain ingest` splits a large file into records")
-        );
+        return Err(Failure::check("no_effect", reason)
+            .hint("`wmall chain ingest` splits a large file into records"));
     }
     Ok(data)
 }
@@ -356,7 +386,10 @@ async fn ingest(
                 format!("{first}-{last}"),
             ]
         };
-        table(&["topic", "bytes", "parts", "sent", "blocks"], all.iter().map(row))
+        table(
+            &["topic", "bytes", "parts", "sent", "blocks"],
+            all.iter().map(row),
+        )
     })
 }
 
@@ -372,7 +405,10 @@ async fn seats(context: &Context, chain: &ChainClient) -> Outcome {
                 if seat.connected { "yes" } else { "no" }.into(),
             ]
         };
-        table(&["seat", "key", "address", "connected"], view.seats.iter().map(row))
+        table(
+            &["seat", "key", "address", "connected"],
+            view.seats.iter().map(row),
+        )
     })
 }
 
@@ -401,12 +437,19 @@ async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) 
     let id = id_of(account)?;
     let (holdings, height) = chain.holdings(&id).await?;
     let labels = Labels::of(chain, holdings.iter().map(|holding| holding.asset)).await;
-    let balance = |&wmall_ledger::Holding { asset, balance, entries, .. }: &_| Balance {
+    let balance = |&wmall_ledger::Holding {
+                       asset,
+                       balance,
+                       entries,
+                       ..
+                   }: &_| Balance {
         asset: asset.0,
         balance,
         balance_text: balance.to_string(),
         entries,
-        symbol: labels.get(asset).and_then(|info| Some(info.terms.as_ref()?.symbol.clone())),
+        symbol: labels
+            .get(asset)
+            .and_then(|info| Some(info.terms.as_ref()?.symbol.clone())),
         decimals: labels.get(asset).map(|info| info.asset.decimals),
     };
     let proven = Holdings {
@@ -425,6 +468,9 @@ async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) 
             ]
         };
         let head = format!("{}, as of block {}\n\n", proven.address, proven.height);
-        head + &table(&["asset", "units", "changes", "balance"], proven.holdings.iter().map(row))
+        head + &table(
+            &["asset", "units", "changes", "balance"],
+            proven.holdings.iter().map(row),
+        )
     })
 }

@@ -47,17 +47,27 @@ pub(crate) struct Draft {
 }
 
 pub(super) fn parse_shared(text: &str) -> Result<AccountId, String> {
-    if text == "foundation" { Ok(wmall::foundation()) } else { text.parse().map_err(|why| format!("{why}")) }
+    if text == "foundation" {
+        Ok(wmall::foundation())
+    } else {
+        text.parse().map_err(|why| format!("{why}"))
+    }
 }
 
 /// Rejects an output path that holds something other than a `T`, such as a key.
 pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Outcome {
-    if !out.metadata().is_ok_and(|meta| meta.is_file() && meta.len() > 0) || decode::<T>(&read(out)?).is_ok()
+    if !out
+        .metadata()
+        .is_ok_and(|meta| meta.is_file() && meta.len() > 0)
+        || decode::<T>(&read(out)?).is_ok()
     {
         return Ok(());
     }
-    Err(Failure::usage(format!("{} is a different kind of file, so it was not overwritten", out.display()))
-        .hint("choose another file"))
+    Err(Failure::usage(format!(
+        "{} is a different kind of file, so it was not overwritten",
+        out.display()
+    ))
+    .hint("choose another file"))
 }
 
 /// Reads a transaction of this chain.
@@ -94,30 +104,58 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
         max_fee: unsigned.max_fee,
         valid_until_ms: unsigned.valid_until_ms,
         needed: unsigned.signatures,
-        signed_by: draft.signatures.iter().map(|signed| Hex(signed.key)).collect(),
+        signed_by: draft
+            .signatures
+            .iter()
+            .map(|signed| Hex(signed.key))
+            .collect(),
     };
-    let fee_asset = chain.parameters().await.map(|parameters| AssetId(parameters.fees.asset));
+    let fee_asset = chain
+        .parameters()
+        .await
+        .map(|parameters| AssetId(parameters.fees.asset));
     let fee = match fee_asset {
-        Ok(asset) => Labels::of(chain, [asset]).await.show(asset, shown.max_fee).to_string(),
+        Ok(asset) => Labels::of(chain, [asset])
+            .await
+            .show(asset, shown.max_fee)
+            .to_string(),
         Err(_) => format!("{} units", shown.max_fee),
     };
     context.format.print(&shown, |shown| {
         // A summary may leave fields out.
-        let action = shown.action.as_ref().map_or("unknown to this release".into(), Value::to_string);
+        let action = shown
+            .action
+            .as_ref()
+            .map_or("unknown to this release".into(), Value::to_string);
         let facts = [
             ("sender", shown.sender.address()),
             ("action", shown.summary.clone()),
             ("in full", printable(&action)),
-            ("fee", format!("at most {fee}, paid by {}", shown.fee_payer.address())),
+            (
+                "fee",
+                format!("at most {fee}, paid by {}", shown.fee_payer.address()),
+            ),
             ("expires", time(shown.valid_until_ms)),
         ];
-        let signers = shown.signed_by.iter().map(|key| ("signed by", show_key(&key.0)));
-        let lines: String =
-            facts.into_iter().chain(signers).map(|(name, text)| format!("  {name:<10}{text}\n")).collect();
+        let signers = shown
+            .signed_by
+            .iter()
+            .map(|key| ("signed by", show_key(&key.0)));
+        let lines: String = facts
+            .into_iter()
+            .chain(signers)
+            .map(|(name, text)| format!("  {name:<10}{text}\n"))
+            .collect();
         let count = shown.signed_by.len();
-        let next =
-            if count < shown.needed.into() { how_to_sign(unsigned) } else { "send it with `chain submit`" };
-        format!("draft {}\n{lines}{count} of {} signatures; {next}", shown.id, shown.needed)
+        let next = if count < shown.needed.into() {
+            how_to_sign(unsigned)
+        } else {
+            "send it with `chain submit`"
+        };
+        format!(
+            "draft {}\n{lines}{count} of {} signatures; {next}",
+            shown.id, shown.needed
+        )
     })
 }
 
@@ -129,7 +167,11 @@ pub(super) async fn sign(
     key: &KeyFile,
     file: &Path,
 ) -> Outcome {
-    let signed = chain.planner(key).check_draft(draft, SigningAs::Party).await?.sign(key)?;
+    let signed = chain
+        .planner(key)
+        .check_draft(draft, SigningAs::Party)
+        .await?
+        .sign(key)?;
     show(context, chain, &signed).await?;
     replace(file, &encode(&signed))
 }
@@ -138,7 +180,14 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: DraftCo
     match command {
         DraftCommand::Show { file } => show(context, chain, &read_draft(chain, &file)?).await,
         DraftCommand::Sign { sign: args, file } => {
-            sign(context, chain, read_draft(chain, &file)?, &load(&args.key)?, &file).await
+            sign(
+                context,
+                chain,
+                read_draft(chain, &file)?,
+                &load(&args.key)?,
+                &file,
+            )
+            .await
         }
     }
 }

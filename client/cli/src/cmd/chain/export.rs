@@ -59,7 +59,10 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outc
 }
 
 /// Loads the genesis in `directory`, or else that of the client's configuration.
-pub(crate) fn load_genesis(context: &Context, directory: Option<&Path>) -> Outcome<wmall_ledger::Genesis> {
+pub(crate) fn load_genesis(
+    context: &Context,
+    directory: Option<&Path>,
+) -> Outcome<wmall_ledger::Genesis> {
     let none = || {
         Failure::usage("the client configuration has no chain")
             .hint("pass the genesis directory with `--genesis`")
@@ -68,7 +71,9 @@ pub(crate) fn load_genesis(context: &Context, directory: Option<&Path>) -> Outco
         Some(directory) => directory.into(),
         None => context.client_config()?.chain.ok_or_else(none)?.genesis,
     };
-    GenesisFiles::new(&directory).load().map_err(|e| Failure::local("cannot load the genesis", &e))
+    GenesisFiles::new(&directory)
+        .load()
+        .map_err(|e| Failure::local("cannot load the genesis", &e))
 }
 
 /// Builds a light client for epoch `until` by following the last checkpoint of each earlier epoch. Later
@@ -81,16 +86,23 @@ fn client(
 ) -> Outcome<LightClient> {
     let (mut client, from) = match &trust.checkpoint {
         Some(file) => {
-            let (chain, known): (Digest, CertifiedCheckpoint) = decode(&read(file)?).map_err(bad)?;
+            let (chain, known): (Digest, CertifiedCheckpoint) =
+                decode(&read(file)?).map_err(bad)?;
             let epoch = known.checkpoint.epoch;
-            (LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad)?, epoch.0)
+            (
+                LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad)?,
+                epoch.0,
+            )
         }
         None => {
             let genesis = load_genesis(context, trust.genesis.as_deref())?;
             (LightClient::new(&genesis).map_err(bad)?, 0)
         }
     };
-    for end in epochs.iter().filter(|end| (from..until.0).contains(&end.checkpoint.epoch.0)) {
+    for end in epochs
+        .iter()
+        .filter(|end| (from..until.0).contains(&end.checkpoint.epoch.0))
+    {
         client.follow(end, &Zip215).map_err(bad)?;
     }
     Ok(client)
@@ -110,13 +122,20 @@ pub(crate) fn verify(
     found.check(&client, &Zip215).map_err(bad)?;
     let header = &found.block.header;
     if header.sequence.0 != height {
-        return Err(bad(format!("the file contains block {}, not the requested block", header.sequence)));
+        return Err(bad(format!(
+            "the file contains block {}, not the requested block",
+            header.sequence
+        )));
     }
     let receipts = &found.block.receipts;
     let code = match tx {
         Some(id) => {
             let receipt = receipts.iter().find(|receipt| Hex::from(receipt.id) == id);
-            Some(receipt.ok_or_else(|| bad(format!("transaction {id} is not in the block")))?.code)
+            Some(
+                receipt
+                    .ok_or_else(|| bad(format!("transaction {id} is not in the block")))?
+                    .code,
+            )
         }
         None => None,
     };
@@ -131,8 +150,13 @@ pub(crate) fn verify(
         code,
     };
     context.format.print(&verified, |v| {
-        let of_it = v.code.map_or(String::new(), |code| format!("; the transaction's result code is {code}"));
-        format!("proven: block {} has hash {} and {} transactions{of_it}", v.height, v.hash, v.transactions)
+        let of_it = v.code.map_or(String::new(), |code| {
+            format!("; the transaction's result code is {code}")
+        });
+        format!(
+            "proven: block {} has hash {} and {} transactions{of_it}",
+            v.height, v.hash, v.transactions
+        )
     })
 }
 
@@ -144,7 +168,12 @@ pub(crate) async fn audit(
     trust: Option<PathBuf>,
 ) -> Outcome {
     let trusted = match trust {
-        Some(file) => Some(decode::<(Digest, CertifiedCheckpoint)>(&read(&file)?).map_err(bad)?.1.checkpoint),
+        Some(file) => Some(
+            decode::<(Digest, CertifiedCheckpoint)>(&read(&file)?)
+                .map_err(bad)?
+                .1
+                .checkpoint,
+        ),
         None => None,
     };
     let to = match to {
@@ -152,15 +181,28 @@ pub(crate) async fn audit(
         None => {
             // Fails with the cause if no validator of this chain responds.
             chain.any().await?;
-            let all = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
+            let all = chain
+                .statuses()
+                .await
+                .into_iter()
+                .filter_map(|(_, status)| status.ok());
             all.map(|status| status.final_height).max().unwrap_or(0)
         }
     };
     if !(1..=to).contains(&from) {
-        return Err(Failure::usage(format!("there are no blocks from {from} to {to}")));
+        return Err(Failure::usage(format!(
+            "there are no blocks from {from} to {to}"
+        )));
     }
-    let shown = Shown::new("blocks", (to - from).saturating_add(1), false, context.quiet);
-    let audited = chain.audit(from..=to, trusted.as_ref(), &shown.callback()).await?;
+    let shown = Shown::new(
+        "blocks",
+        (to - from).saturating_add(1),
+        false,
+        context.quiet,
+    );
+    let audited = chain
+        .audit(from..=to, trusted.as_ref(), &shown.callback())
+        .await?;
     match chain.broken_invariant().await {
         Ok(None) => context.confirm("a validator reports that the invariants of all modules hold"),
         Ok(Some(broken)) => {
@@ -173,6 +215,9 @@ pub(crate) async fn audit(
         Err(why) => eprintln!("warning: the modules' invariants were not checked: {why}"),
     }
     context.format.print(&audited, |sum| {
-        format!("{} blocks with {} transactions, all verified", sum.blocks, sum.transactions)
+        format!(
+            "{} blocks with {} transactions, all verified",
+            sum.blocks, sum.transactions
+        )
     })
 }

@@ -1,7 +1,8 @@
 //! `wmall chain genesis`: creates, extends and verifies a genesis directory.
 
 use wmall_chain_api::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, PredecessorEntry,
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles,
+    PredecessorEntry,
 };
 use wmall_chain_runtime::Sections;
 use wmall_chain_runtime::channels::{self, channel_name};
@@ -32,7 +33,12 @@ pub(crate) enum GenesisCommand {
         assets: Vec<String>,
         /// Genesis directory of an old chain that has lost too many validators to continue. The new chain
         /// starts from the old chain's latest snapshot, and keeps its accounts, balances and assets.
-        #[arg(long, value_name = "FOLDER", requires = "snapshots", conflicts_with = "protocol")]
+        #[arg(
+            long,
+            value_name = "FOLDER",
+            requires = "snapshots",
+            conflicts_with = "protocol"
+        )]
         successor_of: Option<PathBuf>,
         /// The `snapshots` directory inside the data directory of one of the old chain's validators.
         #[arg(long, value_name = "FOLDER", requires = "successor_of")]
@@ -122,29 +128,47 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
                 let old = GenesisFiles::new(&old).load().map_err(|e| failed(&e))?;
                 let Predecessor { chain, checkpoint } =
                     wmall_chain::succeed(&old, &snapshots, &dir).map_err(|e| failed(&e))?;
-                Ok::<_, Failure>(PredecessorEntry { chain: Hex(chain), checkpoint: Hex(checkpoint) })
+                Ok::<_, Failure>(PredecessorEntry {
+                    chain: Hex(chain),
+                    checkpoint: Hex(checkpoint),
+                })
             };
-            let inherited = successor_of.as_ref().map(|old| GenesisFiles::new(old).sections());
+            let inherited = successor_of
+                .as_ref()
+                .map(|old| GenesisFiles::new(old).sections());
             let sections = match inherited.transpose().map_err(|e| failed(&e))? {
                 // A successor keeps the module parameters of its predecessor, and a channel stays one.
-                Some(old) => channel_name(&old).map(channels::sections).unwrap_or_default(),
+                Some(old) => channel_name(&old)
+                    .map(channels::sections)
+                    .unwrap_or_default(),
                 None => sections(channel.as_ref().map(wmall_proto::NodeName::as_str)),
             };
             let predecessor = successor_of.zip(snapshots).map(succeed).transpose()?;
             let council = match threshold {
-                Some(threshold) => CouncilEntry { threshold, keys: council },
+                Some(threshold) => CouncilEntry {
+                    threshold,
+                    keys: council,
+                },
                 None => CouncilEntry::by_majority(council),
             };
-            let assets = assets.iter().map(|text| asset(text)).collect::<Result<_, _>>()?;
-            let archive =
-                if archive { ArchiveEntry::Store(ArchiveRuleEntry::default()) } else { ArchiveEntry::None };
+            let assets = assets
+                .iter()
+                .map(|text| asset(text))
+                .collect::<Result<_, _>>()?;
+            let archive = if archive {
+                ArchiveEntry::Store(ArchiveRuleEntry::default())
+            } else {
+                ArchiveEntry::None
+            };
             let chain = ChainFile {
                 version: protocol.genesis_version(),
                 predecessor,
                 assets,
                 ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
             };
-            GenesisFiles::new(&dir).create_with(&chain, &sections).map_err(|e| failed(&e))?;
+            GenesisFiles::new(&dir)
+                .create_with(&chain, &sections)
+                .map_err(|e| failed(&e))?;
             line(&format!(
                 "{}/chain.toml: created; each member now adds its validator with `chain genesis add`",
                 dir.display()
@@ -156,25 +180,51 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
         }
         GenesisCommand::Verify { dir, successor_of } => {
             let genesis = GenesisFiles::new(&dir).load().map_err(|e| failed(&e))?;
-            let old = successor_of.map(|old| GenesisFiles::new(&old).load()).transpose();
+            let old = successor_of
+                .map(|old| GenesisFiles::new(&old).load())
+                .transpose();
             let old = old.map_err(|e| failed(&e))?;
             let begins_behind = wmall_chain::check_succession(&genesis, &dir, old.as_ref());
             let begins_behind = begins_behind.map_err(|e| failed(&e))?.map(|block| block.0);
-            let validators = genesis.validators.iter().map(|v| v.address.clone()).collect();
+            let validators = genesis
+                .validators
+                .iter()
+                .map(|v| v.address.clone())
+                .collect();
             let names = [wmall_archive::long_bucket, wmall_archive::short_bucket];
-            let buckets = names.iter().filter(|_| genesis.archive.is_some()).map(|name| name(&genesis.id()));
+            let buckets = names
+                .iter()
+                .filter(|_| genesis.archive.is_some())
+                .map(|name| name(&genesis.id()));
             let buckets = buckets.collect::<Result<_, _>>().map_err(|e| failed(&e))?;
-            let verified =
-                VerifiedGenesis { chain: genesis.id().0.into(), validators, begins_behind, buckets };
+            let verified = VerifiedGenesis {
+                chain: genesis.id().0.into(),
+                validators,
+                begins_behind,
+                buckets,
+            };
             context.format.print(&verified, |v| {
-                let buckets: String =
-                    v.buckets.iter().map(|name| format!("\narchived in bucket {name}")).collect();
+                let buckets: String = v
+                    .buckets
+                    .iter()
+                    .map(|name| format!("\narchived in bucket {name}"))
+                    .collect();
                 let state = v.begins_behind.map(|block| {
-                    let signed = if old.is_some() { ", signed by that chain's validators" } else { "" };
-                    format!("\nbegins with the state at block {block} of its predecessor chain{signed}")
+                    let signed = if old.is_some() {
+                        ", signed by that chain's validators"
+                    } else {
+                        ""
+                    };
+                    format!(
+                        "\nbegins with the state at block {block} of its predecessor chain{signed}"
+                    )
                 });
                 let state = state.unwrap_or_default();
-                format!("chain {}, {} validators{state}{buckets}", v.chain, v.validators.len())
+                format!(
+                    "chain {}, {} validators{state}{buckets}",
+                    v.chain,
+                    v.validators.len()
+                )
             })
         }
     }
@@ -183,7 +233,10 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
 /// Returns the sections of a new chain, on which a key without funds or a permit cannot grow the state.
 pub(super) fn sections(channel: Option<&str>) -> Sections {
     let mut sections = channel.map(channels::sections).unwrap_or_default();
-    sections.insert("ledger".into(), [("restricted".into(), 1.into())].into_iter().collect());
+    sections.insert(
+        "ledger".into(),
+        [("restricted".into(), 1.into())].into_iter().collect(),
+    );
     sections
 }
 
@@ -191,7 +244,15 @@ fn asset(text: &str) -> Outcome<AssetEntry> {
     let malformed = || Failure::usage(format!("{text:?} is not NAME:DECIMALS:ISSUER"));
     let mut parts = text.rsplitn(3, ':');
     let issuer = parts.next().unwrap_or_default();
-    let decimals = parts.next().and_then(|decimals| decimals.parse().ok()).ok_or_else(malformed)?;
+    let decimals = parts
+        .next()
+        .and_then(|decimals| decimals.parse().ok())
+        .ok_or_else(malformed)?;
     let name = parts.next().ok_or_else(malformed)?.to_string();
-    Ok(AssetEntry { name, decimals, issuer: issuer.parse().map_err(Failure::usage)?, balances: Vec::new() })
+    Ok(AssetEntry {
+        name,
+        decimals,
+        issuer: issuer.parse().map_err(Failure::usage)?,
+        balances: Vec::new(),
+    })
 }

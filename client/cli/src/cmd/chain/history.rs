@@ -66,10 +66,19 @@ pub(crate) struct Entry {
 
 impl Entry {
     fn new(entry: &EntryView) -> Outcome<Self> {
-        let read = (!entry.transaction.0.is_empty()).then(|| decode::<Transaction>(&entry.transaction.0));
-        let transaction = read.transpose().map_err(|e| Failure::local("cannot decode a transaction", &e))?;
-        let unsigned = transaction.as_ref().map(|transaction| &transaction.unsigned);
-        let receipt = entry.receipt.as_ref().map(|receipt| decode::<Receipt>(&receipt.0)).transpose();
+        let read =
+            (!entry.transaction.0.is_empty()).then(|| decode::<Transaction>(&entry.transaction.0));
+        let transaction = read
+            .transpose()
+            .map_err(|e| Failure::local("cannot decode a transaction", &e))?;
+        let unsigned = transaction
+            .as_ref()
+            .map(|transaction| &transaction.unsigned);
+        let receipt = entry
+            .receipt
+            .as_ref()
+            .map(|receipt| decode::<Receipt>(&receipt.0))
+            .transpose();
         let receipt = receipt.map_err(|e| Failure::local("cannot decode a receipt", &e))?;
         Ok(Self {
             height: entry.place.height,
@@ -77,22 +86,42 @@ impl Entry {
             id: entry.id,
             code: entry.code,
             sender: unsigned.map_or(Hex([0; 32]), |unsigned| unsigned.sender.into()),
-            act: unsigned.map_or(HIDDEN.into(), |unsigned| wmall_chain_runtime::describe(&unsigned.body)),
+            act: unsigned.map_or(HIDDEN.into(), |unsigned| {
+                wmall_chain_runtime::describe(&unsigned.body)
+            }),
             description: unsigned.map(|unsigned| description(&unsigned.body, receipt.as_ref())),
-            repeats: receipt.as_ref().and_then(wmall_chain_runtime::first_use).map(Into::into),
-            data: unsigned.and_then(|unsigned| Record::of(&unsigned.body)).map(|record| Bytes(record.data)),
+            repeats: receipt
+                .as_ref()
+                .and_then(wmall_chain_runtime::first_use)
+                .map(Into::into),
+            data: unsigned
+                .and_then(|unsigned| Record::of(&unsigned.body))
+                .map(|record| Bytes(record.data)),
         })
     }
 
     fn row(&self, style: &mut Style<'_>) -> Vec<String> {
-        let summary = self.description.as_ref().map_or(HIDDEN.into(), |action| action.render(style));
+        let summary = self
+            .description
+            .as_ref()
+            .map_or(HIDDEN.into(), |action| action.render(style));
         let done = match (self.code, self.repeats) {
             (0, None) => summary,
             (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
-        let sender = if self.description.is_none() { "-".into() } else { address(self.sender) };
-        vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), sender, done]
+        let sender = if self.description.is_none() {
+            "-".into()
+        } else {
+            address(self.sender)
+        };
+        vec![
+            self.height.to_string(),
+            time(self.time_ms),
+            self.id.to_string(),
+            sender,
+            done,
+        ]
     }
 }
 
@@ -101,7 +130,10 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
         (Some(account), _) => Subject::Account(id_of(account)?.into()),
         (None, topic) => Subject::Topic(topic.unwrap_or_default()),
     };
-    let from = PlaceView { height: args.first, index: 0 };
+    let from = PlaceView {
+        height: args.first,
+        index: 0,
+    };
     if args.follow {
         return follow(context, chain, subject, from).await;
     }
@@ -116,29 +148,50 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
             all.push(Entry::new(entry)?);
         }
     }
-    let shown = all.iter().filter(|_| matches!(context.format, Format::Table));
-    let rows =
-        Labels::render(chain, |style| Vec::from_iter(shown.clone().map(|entry| entry.row(style)))).await;
-    context.format.print(&all, |_| table(&["block", "time", "transaction", "sender", "act"], rows))?;
+    let shown = all
+        .iter()
+        .filter(|_| matches!(context.format, Format::Table));
+    let rows = Labels::render(chain, |style| {
+        Vec::from_iter(shown.clone().map(|entry| entry.row(style)))
+    })
+    .await;
+    context.format.print(&all, |_| {
+        table(&["block", "time", "transaction", "sender", "act"], rows)
+    })?;
     if more {
-        eprintln!("there may be more transactions; continue with --first {}, or raise --limit", next.height);
+        eprintln!(
+            "there may be more transactions; continue with --first {}, or raise --limit",
+            next.height
+        );
     }
     Ok(())
 }
 
 /// Prints transactions as they become final, one per line.
-async fn follow(context: &Context, chain: &ChainClient, subject: Subject, from: PlaceView) -> Outcome {
+async fn follow(
+    context: &Context,
+    chain: &ChainClient,
+    subject: Subject,
+    from: PlaceView,
+) -> Outcome {
     let mut following = chain.follow(subject, from).await?;
     while let Some(entry) = following.next().await {
         let entry = Entry::new(&entry?)?;
         match context.format {
-            Format::Table => line(&Labels::render(chain, |style| entry.row(style)).await.join("  "))?,
+            Format::Table => line(
+                &Labels::render(chain, |style| entry.row(style))
+                    .await
+                    .join("  "),
+            )?,
             format => format.print(&entry, |_| String::new())?,
         }
     }
     let last = following.resume_at().height;
-    Err(Failure::check("cut_off", "the validator closed the connection")
-        .hint(format!("resume from the last block shown with --first {last}")))
+    Err(
+        Failure::check("cut_off", "the validator closed the connection").hint(format!(
+            "resume from the last block shown with --first {last}"
+        )),
+    )
 }
 
 /// All changes to an account's balance of one asset, up to a block.
@@ -165,7 +218,13 @@ struct BalanceChange {
 impl BalanceChange {
     fn new(change: &Change) -> Self {
         let units = i128::from(change.balance) - i128::from(change.before);
-        let Change { time, by, other, balance, .. } = *change;
+        let Change {
+            time,
+            by,
+            other,
+            balance,
+            ..
+        } = *change;
         Self {
             time_ms: time.0,
             id: by.into(),
@@ -178,9 +237,26 @@ impl BalanceChange {
     }
 
     fn row(&self, show: impl Fn(u64) -> String) -> Vec<String> {
-        let Self { time_ms, id, other, units, balance, .. } = *self;
-        let change = format!("{}{}", if units < 0 { '-' } else { '+' }, show(units.unsigned_abs() as u64));
-        vec![time(time_ms), id.to_string(), address(other), change, show(balance)]
+        let Self {
+            time_ms,
+            id,
+            other,
+            units,
+            balance,
+            ..
+        } = *self;
+        let change = format!(
+            "{}{}",
+            if units < 0 { '-' } else { '+' },
+            show(units.unsigned_abs() as u64)
+        );
+        vec![
+            time(time_ms),
+            id.to_string(),
+            address(other),
+            change,
+            show(balance),
+        ]
     }
 }
 
@@ -192,16 +268,25 @@ pub(crate) async fn statement(
 ) -> Outcome {
     let (changes, height) = chain.statement(&account, asset).await?;
     let changes = changes.iter().map(BalanceChange::new).collect();
-    let statement = Statement { account: account.into(), asset: asset.0, height, changes };
+    let statement = Statement {
+        account: account.into(),
+        asset: asset.0,
+        height,
+        changes,
+    };
     let labels = Labels::of(chain, [asset]).await;
     context.format.print(&statement, |statement| {
         let name = labels.name(asset);
         let height = statement.height;
-        let head = format!("{name}, complete as of block {height}; --asset selects another asset\n\n");
+        let head =
+            format!("{name}, complete as of block {height}; --asset selects another asset\n\n");
         let heads = ["time", "transaction", "from or to", "change", "balance"];
         head + &table(
             &heads,
-            statement.changes.iter().map(|change| change.row(|units| labels.show(asset, units))),
+            statement
+                .changes
+                .iter()
+                .map(|change| change.row(|units| labels.show(asset, units))),
         )
     })
 }

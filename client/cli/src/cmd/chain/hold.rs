@@ -80,10 +80,16 @@ pub(crate) struct Listed {
 }
 
 async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Outcome {
-    let mut listing = Listing::new(context.format, &["hold", "amount", "payer", "payee", "expires"]);
+    let mut listing = Listing::new(
+        context.format,
+        &["hold", "amount", "payer", "payee", "expires"],
+    );
     let mut from = 0u64;
     loop {
-        let Page { holds: mut page, next } = match chain
+        let Page {
+            holds: mut page,
+            next,
+        } = match chain
             .query_as::<Vec<Listed>>("payments", json!({ "holds": { "from": from.to_string() } }))
             .await
         {
@@ -96,15 +102,28 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
                     )
                     .await?
             }
-            all => {
-                all.map(|holds| Page { next: holds.last().and_then(|last| last.id.checked_add(1)), holds })?
-            }
+            all => all.map(|holds| Page {
+                next: holds.last().and_then(|last| last.id.checked_add(1)),
+                holds,
+            })?,
         };
-        page.retain(|hold| account.is_none_or(|account| [hold.payer, hold.payee].contains(&account)));
-        let labels = Labels::of(chain, Vec::from_iter(page.iter().map(|hold| AssetId(hold.asset)))).await;
+        page.retain(|hold| {
+            account.is_none_or(|account| [hold.payer, hold.payee].contains(&account))
+        });
+        let labels = Labels::of(
+            chain,
+            Vec::from_iter(page.iter().map(|hold| AssetId(hold.asset))),
+        )
+        .await;
         listing.page(&page, |hold| {
             let amount = labels.show(AssetId(hold.asset), hold.units);
-            vec![hold.id.to_string(), amount, address(hold.payer), address(hold.payee), time(hold.until_ms)]
+            vec![
+                hold.id.to_string(),
+                amount,
+                address(hold.payer),
+                address(hold.payee),
+                time(hold.until_ms),
+            ]
         })?;
         match next {
             Some(next) if next > from => from = next,
@@ -115,27 +134,49 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCommand) -> Outcome {
     match command {
-        HoldCommand::Place { to, amount, asset, ttl, note, execute } => {
+        HoldCommand::Place {
+            to,
+            amount,
+            asset,
+            ttl,
+            note,
+            execute,
+        } => {
             let (asset, units) = amount.of(chain, &asset).await?;
             let to = to.checked(chain).await?;
             let duration_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             pay(
                 context,
                 chain,
-                &Act::Hold { asset, to, units, duration_ms, note: note.note() },
+                &Act::Hold {
+                    asset,
+                    to,
+                    units,
+                    duration_ms,
+                    note: note.note(),
+                },
                 None,
                 &execute,
             )
             .await
         }
-        HoldCommand::Capture { hold, amount, execute: args } => {
+        HoldCommand::Capture {
+            hold,
+            amount,
+            execute: args,
+        } => {
             let terms = chain.hold(hold).await?;
             let units = match amount {
-                AmountArgs { units: None, amount: None } => terms.units,
+                AmountArgs {
+                    units: None,
+                    amount: None,
+                } => terms.units,
                 amount => amount.of(chain, &AssetOf::Id(terms.asset)).await?.1,
             };
             if units > terms.units {
-                let held = Labels::of(chain, [terms.asset]).await.show(terms.asset, terms.units);
+                let held = Labels::of(chain, [terms.asset])
+                    .await
+                    .show(terms.asset, terms.units);
                 return Err(Failure::check(
                     "no_effect",
                     format!("hold {hold} has only {held}; nothing was sent"),
@@ -144,15 +185,23 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             }
             execute(context, chain, Act::Capture { hold, units }.body(), &args).await
         }
-        HoldCommand::Void { hold, execute: args } => {
-            execute(context, chain, Act::Void { hold }.body(), &args).await
-        }
+        HoldCommand::Void {
+            hold,
+            execute: args,
+        } => execute(context, chain, Act::Void { hold }.body(), &args).await,
         HoldCommand::Ls { account } => {
-            list(context, chain, account.map(id_of).transpose()?.map(Into::into)).await
+            list(
+                context,
+                chain,
+                account.map(id_of).transpose()?.map(Into::into),
+            )
+            .await
         }
         HoldCommand::Show { hold: id } => {
             let terms = chain.hold(id).await?;
-            let amount = Labels::of(chain, [terms.asset]).await.show(terms.asset, terms.units);
+            let amount = Labels::of(chain, [terms.asset])
+                .await
+                .show(terms.asset, terms.units);
             context.format.print(&OpenHold { id, terms }, |_| {
                 let payer = terms.payer.address();
                 let payee = terms.payee.address();

@@ -52,18 +52,27 @@ fn failed(error: impl Error + 'static) -> Failure {
 }
 
 pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option<&str>) -> Outcome {
-    let ChainInitArgs { dir, validators, council, protocol } = args;
+    let ChainInitArgs {
+        dir,
+        validators,
+        council,
+        protocol,
+    } = args;
     if validators.len() < MIN_VALIDATORS {
         return Err(Failure::usage(format!(
             "{} validators were given, but a chain needs at least {MIN_VALIDATORS}",
             validators.len()
         )));
     }
-    validators.iter().try_for_each(|validator| store_name(channel, &validator.name).map(drop))?;
+    validators
+        .iter()
+        .try_for_each(|validator| store_name(channel, &validator.name).map(drop))?;
     let names: BTreeSet<_> = validators.iter().map(|v| &v.name).collect();
     let addresses: BTreeSet<_> = validators.iter().map(|v| &v.address).collect();
     if names.len().min(addresses.len()) < validators.len() {
-        return Err(Failure::usage("two validators have the same name or address"));
+        return Err(Failure::usage(
+            "two validators have the same name or address",
+        ));
     }
     let config = context.client_config()?;
     let store = context.connect().await?;
@@ -75,7 +84,10 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
     let is_named = |v: &MetadataAddress| {
         let address = v.address.to_string();
         validator_dir(&dir, &v.name).exists()
-            && genesis.validators.iter().any(|known| known.address == address)
+            && genesis
+                .validators
+                .iter()
+                .any(|known| known.address == address)
     };
     if channel_name(&files.sections().map_err(failed)?) != channel {
         return Err(Failure::usage(format!(
@@ -85,16 +97,20 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
         .hint("use another directory"));
     }
     if genesis.validators.len() != validators.len() || !validators.iter().all(is_named) {
-        let reason =
-            format!("{} already contains the genesis of a chain with different validators", dir.display());
-        return Err(
-            Failure::usage(reason).hint("pass the same validators as before, or use another directory")
+        let reason = format!(
+            "{} already contains the genesis of a chain with different validators",
+            dir.display()
         );
+        return Err(Failure::usage(reason)
+            .hint("pass the same validators as before, or use another directory"));
     }
     let scopes = make_buckets(&store, &genesis.id()).await?;
     for validator in &validators {
         let folder = validator_dir(&dir, &validator.name);
-        equip(&store, &config, &folder, validator, &files, channel, &scopes).await?;
+        equip(
+            &store, &config, &folder, validator, &files, channel, &scopes,
+        )
+        .await?;
     }
     store.close().await;
     let folder = dir.display();
@@ -125,7 +141,10 @@ fn found(
     channel: Option<&str>,
     protocol: ProtocolArg,
 ) -> Outcome {
-    if let Some(there) = validators.iter().map(|v| validator_dir(dir, &v.name)).find(|folder| folder.exists())
+    if let Some(there) = validators
+        .iter()
+        .map(|v| validator_dir(dir, &v.name))
+        .find(|folder| folder.exists())
     {
         return Err(Failure::usage(format!("{} already exists", there.display())).hint(
             "it may hold a key: move it aside if it is left over from an interrupted `chain init`; otherwise choose another \
@@ -144,8 +163,12 @@ fn found(
         version: protocol.genesis_version(),
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
-    files.create_with(&chain, &super::genesis::sections(channel)).map_err(failed)?;
-    validators.iter().try_for_each(|validator| write(dir, &files, validator))?;
+    files
+        .create_with(&chain, &super::genesis::sections(channel))
+        .map_err(failed)?;
+    validators
+        .iter()
+        .try_for_each(|validator| write(dir, &files, validator))?;
     files.load().map_err(failed)?;
     std::fs::rename(staged, whole).map_err(failed)
 }
@@ -209,7 +232,10 @@ pub(crate) async fn equip(
         genesis: "genesis".into(),
         access: None,
     });
-    let config = ClientConfig { chain, ..ClientConfig::new("identity".into(), own.metadata.clone()) };
+    let config = ClientConfig {
+        chain,
+        ..ClientConfig::new("identity".into(), own.metadata.clone())
+    };
     join::write_config(&folder.join("client.toml"), config.to_text())?;
     enrol(store, folder, &store_name(channel, name)?, scopes).await
 }
@@ -229,7 +255,9 @@ async fn enrol(store: &Client, folder: &Path, name: &NodeName, scopes: &[Scope])
     }
     let role = Role::Validator;
     let name_of_token = Some(name.clone());
-    let token = store.create_token(role, name_of_token, scopes.to_vec(), TOKEN_TTL, false).await?;
+    let token = store
+        .create_token(role, name_of_token, scopes.to_vec(), TOKEN_TTL, false)
+        .await?;
     wmall_transport::join(&identity, &token, name).await?;
     Ok(())
 }

@@ -73,28 +73,41 @@ pub(crate) struct Shown {
 
 pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
     let key = match command {
-        KeyCommand::Rotate { out, execute } => return super::recovery::rotate(context, &out, &execute).await,
+        KeyCommand::Rotate { out, execute } => {
+            return super::recovery::rotate(context, &out, &execute).await;
+        }
         KeyCommand::New { file, account } => {
-            let key = KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
+            let key =
+                KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
             let key = key.for_account(account.unwrap_or(key.account()));
-            key.save(&file).map_err(|e| Failure::local("cannot write the key file", &e))?;
+            key.save(&file)
+                .map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.confirm(format!("created {}", file.display()));
             key
         }
         KeyCommand::Show { file } => load(&file)?,
-        KeyCommand::Export { file, out, passphrase } => {
+        KeyCommand::Export {
+            file,
+            out,
+            passphrase,
+        } => {
             let key = load(&file)?;
             key.seal(&out, &passphrase.read(true)?).map_err(sealed)?;
             context.confirm(format!("created {}", out.display()));
             key
         }
-        KeyCommand::Import { file, out, passphrase } => {
+        KeyCommand::Import {
+            file,
+            out,
+            passphrase,
+        } => {
             let passphrase = passphrase.read(false)?;
             // Earlier releases treated a byte order mark in the passphrase file as part of the passphrase.
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
             let key = key.map_err(sealed)?;
-            key.save(&out).map_err(|e| Failure::local("cannot write the key file", &e))?;
+            key.save(&out)
+                .map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.confirm(format!("created {}", out.display()));
             key
         }
@@ -105,7 +118,9 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
         public_key: wmall_ledger::show_key(&key.public()),
         address: key.account().address(),
     };
-    context.format.print(&shown, |shown| format!("key      {}\naccount  {}", shown.public_key, shown.address))
+    context.format.print(&shown, |shown| {
+        format!("key      {}\naccount  {}", shown.public_key, shown.address)
+    })
 }
 
 fn sealed(error: SealError) -> Failure {
@@ -128,7 +143,10 @@ impl PassphraseArgs {
             None => {
                 let ask = |what: &str| {
                     rpassword::prompt_password(what).map_err(|e| {
-                        Failure::local("cannot prompt for the passphrase (use --passphrase-file instead)", &e)
+                        Failure::local(
+                            "cannot prompt for the passphrase (use --passphrase-file instead)",
+                            &e,
+                        )
                     })
                 };
                 let first = ask("Passphrase: ")?;
@@ -138,6 +156,10 @@ impl PassphraseArgs {
                 first
             }
         };
-        if found.is_empty() { Err(Failure::usage("the passphrase must not be empty")) } else { Ok(found) }
+        if found.is_empty() {
+            Err(Failure::usage("the passphrase must not be empty"))
+        } else {
+            Ok(found)
+        }
     }
 }

@@ -22,7 +22,10 @@ pub(crate) struct NoteArgs {
 
 impl NoteArgs {
     pub(crate) fn note(self) -> Note {
-        Note { memo: self.memo.unwrap_or_default(), reference: self.reference.unwrap_or_default() }
+        Note {
+            memo: self.memo.unwrap_or_default(),
+            reference: self.reference.unwrap_or_default(),
+        }
     }
 }
 
@@ -44,17 +47,34 @@ pub(crate) struct TransferArgs {
     execute: ExecuteArgs,
 }
 
-pub(crate) async fn transfer(context: &Context, chain: &ChainClient, args: TransferArgs) -> Outcome {
+pub(crate) async fn transfer(
+    context: &Context,
+    chain: &ChainClient,
+    args: TransferArgs,
+) -> Outcome {
     let (asset, units) = args.amount.of(chain, &args.asset).await?;
     let to = args.to.checked(chain).await?;
     let plain = match args.after {
         Some(after) => {
             let at_ms = wmall_runtime::clock::now_ms() + after.as_millis() as u64;
-            assets::Act::Schedule { asset, to, units, at_ms }
+            assets::Act::Schedule {
+                asset,
+                to,
+                units,
+                at_ms,
+            }
         }
-        None => assets::Act::Transfer { asset, outputs: vec![(to, units)] },
+        None => assets::Act::Transfer {
+            asset,
+            outputs: vec![(to, units)],
+        },
     };
-    let act = Act::Transfer { asset, to, units, note: args.note.note() };
+    let act = Act::Transfer {
+        asset,
+        to,
+        units,
+        note: args.note.note(),
+    };
     pay(context, chain, &act, Some(plain.body()), &args.execute).await
 }
 
@@ -70,22 +90,30 @@ pub(crate) async fn pay(
     let note = act.note().cloned().unwrap_or_default();
     if !note.reference.is_empty()
         && !args.is_draft()
-        && let Some(first) = chain.reference(&args.key()?.account(), &note.reference).await?
+        && let Some(first) = chain
+            .reference(&args.key()?.account(), &note.reference)
+            .await?
     {
         if first.content == act.content() {
             return transaction::repeated(context, chain, &first).await;
         }
-        let why =
-            format!("the reference {:?} was used for a different payment; nothing was sent", note.reference);
+        let why = format!(
+            "the reference {:?} was used for a different payment; nothing was sent",
+            note.reference
+        );
         return Err(Failure::of_result(REFERENCE_USED, why));
     }
-    let body = plain.filter(|_| note == Note::default()).unwrap_or_else(|| act.body());
-    transaction::execute(context, chain, body, args).await.map_err(|failure| match failure.code() {
-        "timeout" if !note.reference.is_empty() => {
-            failure.hint("run the same command again; the reference prevents a second payment")
-        }
-        _ => failure,
-    })
+    let body = plain
+        .filter(|_| note == Note::default())
+        .unwrap_or_else(|| act.body());
+    transaction::execute(context, chain, body, args)
+        .await
+        .map_err(|failure| match failure.code() {
+            "timeout" if !note.reference.is_empty() => {
+                failure.hint("run the same command again; the reference prevents a second payment")
+            }
+            _ => failure,
+        })
 }
 
 /// Prints the transaction that used a sender's reference, or a merchant's for an award, reversal or redemption.
@@ -110,13 +138,21 @@ pub(crate) async fn look_up(
     };
     let (id, height) = match chain.reference(&sender, reference).await? {
         Some(first) => (first.transaction, first.height),
-        None => of_till().await?.map(|first| (first.transaction, first.height)).ok_or_else(unused)?,
+        None => of_till()
+            .await?
+            .map(|first| (first.transaction, first.height))
+            .ok_or_else(unused)?,
     };
     transaction::print_first_use(context, chain, id.into(), height, false).await
 }
 
 /// Runs `chain cancel`.
-pub(crate) async fn cancel(context: &Context, chain: &ChainClient, id: Hex, args: &ExecuteArgs) -> Outcome {
+pub(crate) async fn cancel(
+    context: &Context,
+    chain: &ChainClient,
+    id: Hex,
+    args: &ExecuteArgs,
+) -> Outcome {
     use wmall_chain_runtime::assets::Act::{self, Cancel, Schedule};
     let sent = chain.transaction_status(id).await?.transaction;
     let Some(Schedule { at_ms, .. }) = sent.and_then(|sent| Act::of(&sent.unsigned.body)) else {
@@ -129,7 +165,11 @@ pub(crate) async fn cancel(context: &Context, chain: &ChainClient, id: Hex, args
     transaction::execute(
         context,
         chain,
-        Cancel { transaction: wmall_ledger::TransactionId(id.0), at_ms }.body(),
+        Cancel {
+            transaction: wmall_ledger::TransactionId(id.0),
+            at_ms,
+        }
+        .body(),
         args,
     )
     .await

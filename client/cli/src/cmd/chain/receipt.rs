@@ -62,26 +62,54 @@ pub(crate) fn no_payment(first: Hex) -> String {
 
 fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
     match LedgerEvent::of(event) {
-        Some(LedgerEvent::Transfer { asset, from, to, units }) => {
-            ("transfer", format!("{} from {} to {}", labels.show(asset, units), address(from), address(to)))
+        Some(LedgerEvent::Transfer {
+            asset,
+            from,
+            to,
+            units,
+        }) => (
+            "transfer",
+            format!(
+                "{} from {} to {}",
+                labels.show(asset, units),
+                address(from),
+                address(to)
+            ),
+        ),
+        Some(LedgerEvent::Issue { asset, to, units }) => (
+            "issue",
+            format!("{} to {}", labels.show(asset, units), address(to)),
+        ),
+        Some(LedgerEvent::Burn { asset, from, units }) => (
+            "burn",
+            format!("{} of {}", labels.show(asset, units), address(from)),
+        ),
+        Some(LedgerEvent::Fee { asset, from, units }) => (
+            "fee",
+            format!("{} from {}", labels.show(asset, units), address(from)),
+        ),
+        Some(LedgerEvent::Hold {
+            hold,
+            state: HoldState::Placed,
+            terms,
+        }) => (
+            "hold",
+            format!(
+                "{hold} for {}, until {}",
+                address(terms.payee),
+                time(terms.until_ms)
+            ),
+        ),
+        Some(LedgerEvent::Hold { hold, state, .. }) => {
+            ("hold", format!("{hold} {state:?}").to_lowercase())
         }
-        Some(LedgerEvent::Issue { asset, to, units }) => {
-            ("issue", format!("{} to {}", labels.show(asset, units), address(to)))
-        }
-        Some(LedgerEvent::Burn { asset, from, units }) => {
-            ("burn", format!("{} of {}", labels.show(asset, units), address(from)))
-        }
-        Some(LedgerEvent::Fee { asset, from, units }) => {
-            ("fee", format!("{} from {}", labels.show(asset, units), address(from)))
-        }
-        Some(LedgerEvent::Hold { hold, state: HoldState::Placed, terms }) => {
-            ("hold", format!("{hold} for {}, until {}", address(terms.payee), time(terms.until_ms)))
-        }
-        Some(LedgerEvent::Hold { hold, state, .. }) => ("hold", format!("{hold} {state:?}").to_lowercase()),
         Some(LedgerEvent::Scheduled { by, at_ms, .. }) => {
             ("scheduled", format!("by {by} for {}", time(at_ms)))
         }
-        _ => ("event", format!("{:?}: {}", event.topic, DecodedEvent::from(event).data)),
+        _ => (
+            "event",
+            format!("{:?}: {}", event.topic, DecodedEvent::from(event).data),
+        ),
     }
 }
 
@@ -89,10 +117,17 @@ fn describe_contract(event: contracts::Event) -> Option<(&'static str, String)> 
     Some(match event {
         contracts::Event::Deployed { contract } => (
             "contract",
-            format!("{contract}, with the account {}", contracts::account_of(contract).address()),
+            format!(
+                "{contract}, with the account {}",
+                contracts::account_of(contract).address()
+            ),
         ),
-        contracts::Event::Emitted { topic, text, .. } => ("event", printable(&format!("{topic}: {text}"))),
-        contracts::Event::Returned { output, .. } if !output.is_empty() => ("output", printable(&output)),
+        contracts::Event::Emitted { topic, text, .. } => {
+            ("event", printable(&format!("{topic}: {text}")))
+        }
+        contracts::Event::Returned { output, .. } if !output.is_empty() => {
+            ("output", printable(&output))
+        }
         _ => return None,
     })
 }
@@ -109,10 +144,17 @@ pub(crate) async fn print(
     let body = unsigned.map(|unsigned| &unsigned.body);
     let (module, mut action) = body.and_then(decode_act).unzip();
     if body.and_then(Record::of).is_some() {
-        action.as_mut().and_then(Value::as_object_mut).and_then(|record| record.remove("data"));
+        action
+            .as_mut()
+            .and_then(Value::as_object_mut)
+            .and_then(|record| record.remove("data"));
     }
     let placed = |event| match event {
-        LedgerEvent::Hold { hold, state: HoldState::Placed, .. } => Some(hold.to_string()),
+        LedgerEvent::Hold {
+            hold,
+            state: HoldState::Placed,
+            ..
+        } => Some(hold.to_string()),
         _ => None,
     };
     let done = Done {
@@ -135,15 +177,24 @@ pub(crate) async fn print(
         repeats: first_use(receipt).map(Into::into),
         repeated,
     };
-    let assets = receipt.ledger_events().filter(|_| matches!(context.format, Format::Table));
+    let assets = receipt
+        .ledger_events()
+        .filter(|_| matches!(context.format, Format::Table));
     let debts = Vec::from_iter(points::Event::of(receipt).filter_map(|event| match event {
-        points::Event::Recorded { asset, debt: debt @ 1.., .. } => Some((asset, debt)),
+        points::Event::Recorded {
+            asset,
+            debt: debt @ 1..,
+            ..
+        } => Some((asset, debt)),
         _ => None,
     }));
     let of_debts = debts.iter().map(|(asset, _)| *asset);
-    let action =
-        body.filter(|_| matches!(context.format, Format::Table)).map(|body| description(body, Some(receipt)));
-    let action = Labels::render(chain, |style| action.as_ref().map(|action| action.render(style)));
+    let action = body
+        .filter(|_| matches!(context.format, Format::Table))
+        .map(|body| description(body, Some(receipt)));
+    let action = Labels::render(chain, |style| {
+        action.as_ref().map(|action| action.render(style))
+    });
     let assets = assets.filter_map(|event| event.asset()).chain(of_debts);
     let (action, labels) = tokio::join!(action, Labels::of(chain, Vec::from_iter(assets)));
     context.format.print(&done, |done| {
@@ -155,10 +206,20 @@ pub(crate) async fn print(
         let is_shown = |event: &&Event| {
             event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
         };
-        let debts = debts.iter().map(|(asset, debt)| ("debt", labels.show(*asset, *debt)));
-        let events = receipt.events.iter().filter(is_shown).map(|event| describe_event(event, &labels));
-        let events =
-            done.repeats.map(|first| ("repeat", no_payment(first))).into_iter().chain(events).chain(debts);
+        let debts = debts
+            .iter()
+            .map(|(asset, debt)| ("debt", labels.show(*asset, *debt)));
+        let events = receipt
+            .events
+            .iter()
+            .filter(is_shown)
+            .map(|event| describe_event(event, &labels));
+        let events = done
+            .repeats
+            .map(|first| ("repeat", no_payment(first)))
+            .into_iter()
+            .chain(events)
+            .chain(debts);
         let proposal = proposed_in(receipt).map(|id| ("proposal", id.to_string()));
         let order = mall::Event::order_in(receipt)
             .map(|(id, state)| ("order", format!("{id}, {state:?}").to_lowercase()));
@@ -169,11 +230,18 @@ pub(crate) async fn print(
             .chain(contracts::Event::of(receipt).filter_map(describe_contract))
             .chain(done.reason.clone().map(|reason| ("failed", reason)));
         let head = format!("{} is final in block {}", done.id, done.height);
-        lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))
+        lines.fold(head, |all, (name, text)| {
+            format!("{all}\n  {name:<10}{text}")
+        })
     })?;
-    let Some(reason) = done.reason else { return Ok(()) };
+    let Some(reason) = done.reason else {
+        return Ok(());
+    };
     Err(Failure::of_result(
         done.code,
-        format!("the transaction failed: {reason}; only its fee of {} was paid", done.fee),
+        format!(
+            "the transaction failed: {reason}; only its fee of {} was paid",
+            done.fee
+        ),
     ))
 }

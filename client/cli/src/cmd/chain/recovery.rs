@@ -70,17 +70,26 @@ pub(crate) enum RecoveryCommand {
 pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) -> Outcome {
     let chain = context.chain()?;
     let old = args.key()?;
-    let keys = chain.keys_of(&old.account()).await?.unwrap_or(vec![old.public()]);
+    let keys = chain
+        .keys_of(&old.account())
+        .await?
+        .unwrap_or(vec![old.public()]);
     let new = if out.exists() {
         load(out)?
     } else {
-        old.successor().map_err(|error| Failure::local("cannot generate a key", &error))?
+        old.successor()
+            .map_err(|error| Failure::local("cannot generate a key", &error))?
     };
     if new.account() != old.account()
-        || new.lineage().nth(1).is_none_or(|replaced| replaced.public() != old.public())
+        || new
+            .lineage()
+            .nth(1)
+            .is_none_or(|replaced| replaced.public() != old.public())
     {
-        return Err(Failure::usage(format!("{} exists and holds another key", out.display()))
-            .hint("choose a new file for -O"));
+        return Err(
+            Failure::usage(format!("{} exists and holds another key", out.display()))
+                .hint("choose a new file for -O"),
+        );
     }
     if keys == [new.public()] {
         context.confirm(format!("{} is already the account's key", out.display()));
@@ -92,13 +101,20 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
         ));
     }
     if !out.exists() {
-        new.save(out).map_err(|error| Failure::local("cannot write the key file", &error))?;
+        new.save(out)
+            .map_err(|error| Failure::local("cannot write the key file", &error))?;
     }
     context.confirm(format!(
         "the new key is in {}; back it up, and keep the old one until the change is final",
         out.display()
     ));
-    if !chain.protection(&old.account()).await?.guardians.accounts.is_empty() {
+    if !chain
+        .protection(&old.account())
+        .await?
+        .guardians
+        .accounts
+        .is_empty()
+    {
         eprintln!(
             "warning: this removes your guardians; name them again with `wmall chain recovery guardians`"
         );
@@ -106,54 +122,116 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
     execute(context, &chain, chain.rotation(&new), args).await
 }
 
-fn describe(Protection { guardians, requests, .. }: &Protection) -> String {
-    let Guardians { accounts, threshold, delay_s } = guardians;
+fn describe(
+    Protection {
+        guardians,
+        requests,
+        ..
+    }: &Protection,
+) -> String {
+    let Guardians {
+        accounts,
+        threshold,
+        delay_s,
+    } = guardians;
     let rule = if accounts.is_empty() {
         "no guardians".into()
     } else {
-        format!("{threshold} of {} guardians, after {delay_s} s", accounts.len())
+        format!(
+            "{threshold} of {} guardians, after {delay_s} s",
+            accounts.len()
+        )
     };
-    let named = accounts.iter().map(|guardian| ("guardian", guardian.address()));
+    let named = accounts
+        .iter()
+        .map(|guardian| ("guardian", guardian.address()));
     let asked = requests.iter().map(|request| {
-        let by =
-            if request.by == wmall_ledger::council() { "the council".into() } else { address(request.by) };
+        let by = if request.by == wmall_ledger::council() {
+            "the council".into()
+        } else {
+            address(request.by)
+        };
         let due = request
             .due_ms
-            .map_or("when enough guardians agree".into(), |at_ms| format!("at {}", time(at_ms)));
-        ("request", format!("{} by {by}; it applies {due}", show_key(&request.key)))
+            .map_or("when enough guardians agree".into(), |at_ms| {
+                format!("at {}", time(at_ms))
+            });
+        (
+            "request",
+            format!("{} by {by}; it applies {due}", show_key(&request.key)),
+        )
     });
     fields([("rule", rule)].into_iter().chain(named).chain(asked))
 }
 
-pub(super) async fn run(context: &Context, chain: &ChainClient, command: RecoveryCommand) -> Outcome {
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: RecoveryCommand,
+) -> Outcome {
     let (act, args) = match command {
         RecoveryCommand::Show { account, guardian } => {
             let account = id_of(account)?;
-            let query =
-                json!({ "guarded": { "account": account, "guardian": guardian.map(id_of).transpose()? } });
+            let query = json!({ "guarded": { "account": account, "guardian": guardian.map(id_of).transpose()? } });
             let protection = match chain.protection(&account).await {
                 Err(refused @ wmall_client::ChainError::Refused(_)) => {
                     let guarded: Option<Protection> =
                         chain.query_as("recovery", query).await.unwrap_or_default();
                     guarded.ok_or_else(|| {
-                        Failure::from(refused).hint("a guardian adds --guardian with its own address")
+                        Failure::from(refused)
+                            .hint("a guardian adds --guardian with its own address")
                     })?
                 }
                 own => own?,
             };
             return context.format.print(&protection, describe);
         }
-        RecoveryCommand::Decide { account, new_key, out } => {
-            return propose(context, chain, Act::Recover { account, key: new_key.0 }.body(), &out).await;
+        RecoveryCommand::Decide {
+            account,
+            new_key,
+            out,
+        } => {
+            return propose(
+                context,
+                chain,
+                Act::Recover {
+                    account,
+                    key: new_key.0,
+                }
+                .body(),
+                &out,
+            )
+            .await;
         }
-        RecoveryCommand::Request { account, new_key, execute } => {
-            (Act::Recover { account, key: new_key.0 }, execute)
-        }
+        RecoveryCommand::Request {
+            account,
+            new_key,
+            execute,
+        } => (
+            Act::Recover {
+                account,
+                key: new_key.0,
+            },
+            execute,
+        ),
         RecoveryCommand::Object { execute } => (Act::Object, execute),
-        RecoveryCommand::Guardians { accounts, threshold, delay, execute, .. } => {
+        RecoveryCommand::Guardians {
+            accounts,
+            threshold,
+            delay,
+            execute,
+            ..
+        } => {
             let threshold = threshold.unwrap_or((accounts.len() / 2 + 1) as u8);
             let delay_s = delay.as_secs().try_into().unwrap_or(u32::MAX);
-            (Act::SetGuardians(Guardians { accounts, threshold, delay_s }), execute)
+            (
+                Act::SetGuardians(Guardians {
+                    accounts,
+                    threshold,
+                    delay_s,
+                }),
+                execute,
+            )
         }
     };
     execute(context, chain, act.body(), &args).await

@@ -35,16 +35,30 @@ struct ValidatorStatus {
 /// Describes a validator's state, including its progress if it is catching up.
 fn describe_state(status: &StatusView) -> String {
     let Some(step) = &status.progress else {
-        let why = status.archive_error.as_ref().filter(|_| status.state == "waiting");
-        return why.map_or_else(|| status.state.clone(), |why| format!("waiting for the archive: {why}"));
+        let why = status
+            .archive_error
+            .as_ref()
+            .filter(|_| status.state == "waiting");
+        return why.map_or_else(
+            || status.state.clone(),
+            |why| format!("waiting for the archive: {why}"),
+        );
     };
-    let left = step.seconds_left.map_or_else(String::new, |seconds| format!(", {seconds} s left"));
-    format!("{}: {}, {} of {}{left}", status.state, step.step, step.done, step.of)
+    let left = step
+        .seconds_left
+        .map_or_else(String::new, |seconds| format!(", {seconds} s left"));
+    format!(
+        "{}: {}, {} of {}{left}",
+        status.state, step.step, step.done, step.of
+    )
 }
 
 pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
     let all = chain.statuses().await;
-    let answers: Vec<&StatusView> = all.iter().filter_map(|(_, status)| status.as_ref().ok()).collect();
+    let answers: Vec<&StatusView> = all
+        .iter()
+        .filter_map(|(_, status)| status.as_ref().ok())
+        .collect();
     if answers.is_empty() {
         let (_, last) = all
             .into_iter()
@@ -52,10 +66,20 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             .ok_or_else(|| Failure::usage("the `[chain]` section lists no validators"))?;
         return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator responds")));
     }
-    let most = |value: fn(&StatusView) -> u64| answers.iter().map(|status| value(status)).max().unwrap_or(0);
+    let most = |value: fn(&StatusView) -> u64| {
+        answers
+            .iter()
+            .map(|status| value(status))
+            .max()
+            .unwrap_or(0)
+    };
     // If any validator has found a gap in the archive, use its persisted height: the others may not have
     // scanned the archive yet.
-    let with_gap = answers.iter().filter(|s| s.archive.as_ref().is_some_and(|archive| archive.gap.is_some()));
+    let with_gap = answers.iter().filter(|s| {
+        s.archive
+            .as_ref()
+            .is_some_and(|archive| archive.gap.is_some())
+    });
     let status = ChainStatus {
         halted: halt_of(&all),
         problems: chain_health(&all)
@@ -64,19 +88,33 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             .collect(),
         height: most(|s| s.height),
         final_height: most(|s| s.final_height),
-        persisted_height: with_gap.map(|s| s.persisted_height).min().unwrap_or(most(|s| s.persisted_height)),
+        persisted_height: with_gap
+            .map(|s| s.persisted_height)
+            .min()
+            .unwrap_or(most(|s| s.persisted_height)),
         view: most(|s| s.view),
         epoch: most(|s| s.epoch),
-        protocol: most(|s| s.protocol.as_ref().map_or(1, |protocol| protocol.current.into())),
+        protocol: most(|s| {
+            s.protocol
+                .as_ref()
+                .map_or(1, |protocol| protocol.current.into())
+        }),
         validators: all
             .into_iter()
             .map(|(address, status)| {
-                let is_other_chain = status.as_ref().is_err_and(wmall_client::ChainError::is_other_chain);
+                let is_other_chain = status
+                    .as_ref()
+                    .is_err_and(wmall_client::ChainError::is_other_chain);
                 let (status, error) = match status {
                     Ok(status) => (Some(status), None),
                     Err(error) => (None, Some(error.to_string())),
                 };
-                ValidatorStatus { address: address.to_string(), status, error, is_other_chain }
+                ValidatorStatus {
+                    address: address.to_string(),
+                    status,
+                    error,
+                    is_other_chain,
+                }
             })
             .collect(),
     };
@@ -91,7 +129,9 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
                 s.first_block.to_string(),
                 format!("{} of {}", s.connected, s.validators),
             ],
-            None if v.is_other_chain => vec![v.address.clone(), "-".into(), "runs another chain".into()],
+            None if v.is_other_chain => {
+                vec![v.address.clone(), "-".into(), "runs another chain".into()]
+            }
             None => vec![v.address.clone(), "-".into(), "does not respond".into()],
         };
         let head = format!(
@@ -103,10 +143,23 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             status.view,
             status.protocol
         );
-        let columns = &["validator", "seat", "state", "height", "final", "first block", "connected"];
-        let problems = status.problems.iter().fold(String::new(), |all, problem| all + "\n" + problem);
+        let columns = &[
+            "validator",
+            "seat",
+            "state",
+            "height",
+            "final",
+            "first block",
+            "connected",
+        ];
+        let problems = status
+            .problems
+            .iter()
+            .fold(String::new(), |all, problem| all + "\n" + problem);
         let gap = if problems.is_empty() { "" } else { "\n" };
         head + &table(columns, status.validators.iter().map(row)) + gap + &problems
     })?;
-    status.halted.map_or(Ok(()), |why| Err(Failure::halted(&why)))
+    status
+        .halted
+        .map_or(Ok(()), |why| Err(Failure::halted(&why)))
 }

@@ -34,7 +34,13 @@ pub(crate) struct TokenArgs {
 }
 
 pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
-    let TokenArgs { file, name, operator, role, account } = args;
+    let TokenArgs {
+        file,
+        name,
+        operator,
+        role,
+        account,
+    } = args;
     let role = match (role, account) {
         _ if operator => TokenRole::Operator,
         (Role::Visitor, None) => TokenRole::Visitor,
@@ -47,8 +53,11 @@ pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
             ));
         }
     };
-    let token =
-        Token::add_with_role(&file, &name, role).map_err(|e| Failure::local("cannot add the token", &e))?;
-    context.confirm(format!("added {name} to {}; the token is shown only once", file.display()));
+    let token = Token::add_with_role(&file, &name, role)
+        .map_err(|e| Failure::local("cannot add the token", &e))?;
+    context.confirm(format!(
+        "added {name} to {}; the token is shown only once",
+        file.display()
+    ));
     line(&token.to_string())
 }

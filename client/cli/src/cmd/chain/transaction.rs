@@ -73,8 +73,12 @@ impl ExecuteArgs {
 
     /// Returns the accounts that the transaction shows as its sender and its fee payer.
     pub(crate) fn payers(&self) -> Outcome<Vec<AccountId>> {
-        let keys = [&self.sign.key].into_iter().chain(&self.sponsor).map(|file| Ok(load(file)?.account()));
-        keys.chain(self.as_account.into_iter().chain(self.fee_payer).map(Ok)).collect()
+        let keys = [&self.sign.key]
+            .into_iter()
+            .chain(&self.sponsor)
+            .map(|file| Ok(load(file)?.account()));
+        keys.chain(self.as_account.into_iter().chain(self.fee_payer).map(Ok))
+            .collect()
     }
 
     /// Whether the transaction goes to a file.
@@ -104,12 +108,19 @@ pub(crate) struct Unexecuted {
 }
 
 fn stage(args: &SendArgs) -> Stage {
-    if args.until == Until::Ordered { Stage::Ordered } else { Stage::Final }
+    if args.until == Until::Ordered {
+        Stage::Ordered
+    } else {
+        Stage::Final
+    }
 }
 
 async fn is_known(chain: &ChainClient, id: Hex) -> bool {
     use TransactionState::{Final, Ordered, Pending};
-    chain.transaction_status(id).await.is_ok_and(|status| matches!(status.state, Pending | Ordered | Final))
+    chain
+        .transaction_status(id)
+        .await
+        .is_ok_and(|status| matches!(status.state, Pending | Ordered | Final))
 }
 
 /// Checks an action before it is sent. Returns `None` for a draft, and if the simulation is skipped or gets no result.
@@ -121,7 +132,12 @@ pub(crate) async fn check(
     if args.is_draft() || args.send.skip_simulation {
         return Ok(None);
     }
-    match chain.planner(&args.key()?).sponsor(args.sponsor()?.as_ref()).plan(action).await {
+    match chain
+        .planner(&args.key()?)
+        .sponsor(args.sponsor()?.as_ref())
+        .plan(action)
+        .await
+    {
         Err(rejected @ PlanError::Rejected(_)) => Err(with_amounts(chain, rejected).await),
         // Sending retries, and reports why no validator accepts the transaction.
         planned => Ok(planned.ok()),
@@ -148,17 +164,31 @@ pub(crate) async fn execute_proven(
     let key = args.key()?;
     if let Some(file) = &args.draft {
         draft::check_replaceable::<Transaction>(file)?;
-        let draft = chain.draft_proven(key.account(), args.fee_payer, &action).await?;
+        let draft = chain
+            .draft_proven(key.account(), args.fee_payer, &action)
+            .await?;
         return draft::sign(context, chain, draft, &key, file).await;
     }
     let sponsor = args.sponsor()?;
     let planner = chain.planner(&key).sponsor(sponsor.as_ref());
     let executed = match check(chain, action.clone(), args).await? {
         Some(plan) => planner.send(plan, stage(&args.send)).await?,
-        None => chain.execute_proven(&key, sponsor.as_ref(), &action, stage(&args.send)).await?,
+        None => {
+            chain
+                .execute_proven(&key, sponsor.as_ref(), &action, stage(&args.send))
+                .await?
+        }
     };
     let unsigned = planner.unsigned(action.body);
-    acknowledged(context, chain, executed.id, &unsigned, &executed.acknowledged, &args.send).await
+    acknowledged(
+        context,
+        chain,
+        executed.id,
+        &unsigned,
+        &executed.acknowledged,
+        &args.send,
+    )
+    .await
 }
 
 /// Sends a transaction that is already signed.
@@ -172,7 +202,8 @@ pub(crate) async fn submit(
     let signers = Vec::from_iter(transaction.signatures.iter().map(|signed| signed.key));
     // A transaction that is sent again may fail the simulation because it has already executed.
     if !args.skip_simulation
-        && let Err(rejected @ PlanError::Rejected(_)) = chain.check(&transaction.unsigned, &signers).await
+        && let Err(rejected @ PlanError::Rejected(_)) =
+            chain.check(&transaction.unsigned, &signers).await
         && !is_known(chain, id).await
     {
         return Err(with_amounts(chain, rejected).await);
@@ -203,12 +234,23 @@ async fn acknowledged(
 }
 
 fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
-    let ordered = Ordered { id, height, stage: Stage::Ordered, state: TransactionState::Ordered };
-    context.format.print(&ordered, |o| format!("{} is ordered in block {}", o.id, o.height))
+    let ordered = Ordered {
+        id,
+        height,
+        stage: Stage::Ordered,
+        state: TransactionState::Ordered,
+    };
+    context.format.print(&ordered, |o| {
+        format!("{} is ordered in block {}", o.id, o.height)
+    })
 }
 
 /// Prints the result of the transaction that first used a reference.
-pub(crate) async fn repeated(context: &Context, chain: &ChainClient, first: &Referenced) -> Outcome {
+pub(crate) async fn repeated(
+    context: &Context,
+    chain: &ChainClient,
+    first: &Referenced,
+) -> Outcome {
     context.confirm(
         "note: the reference was used before; this is the first result, and nothing was paid or changed again",
     );
@@ -226,36 +268,73 @@ pub(crate) async fn print_first_use(
     let is_inherited = chain.genesis().predecessor.is_some()
         && chain.transaction_status(id).await?.state == TransactionState::Unknown;
     if is_inherited {
-        let done = Ordered { id, height, stage: Stage::Final, state: TransactionState::Final };
-        return context
-            .format
-            .print(&done, |_| format!("{id} succeeded in block {height} of this chain or a predecessor"));
+        let done = Ordered {
+            id,
+            height,
+            stage: Stage::Final,
+            state: TransactionState::Final,
+        };
+        return context.format.print(&done, |_| {
+            format!("{id} succeeded in block {height} of this chain or a predecessor")
+        });
     }
     let (proof, transaction) = chain.receipt_in_block(id, height).await?;
-    receipt::print(context, chain, &proof, transaction.as_ref().map(|found| &found.unsigned), is_repeat).await
+    receipt::print(
+        context,
+        chain,
+        &proof,
+        transaction.as_ref().map(|found| &found.unsigned),
+        is_repeat,
+    )
+    .await
 }
 
 /// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown. With `save`, also
 /// writes a record's data to that file.
-pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex, save: Option<&Path>) -> Outcome {
+pub(crate) async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    id: Hex,
+    save: Option<&Path>,
+) -> Outcome {
     let status = chain.transaction_status(id).await?;
-    let unsigned = status.transaction.as_ref().map(|transaction| &transaction.unsigned);
+    let unsigned = status
+        .transaction
+        .as_ref()
+        .map(|transaction| &transaction.unsigned);
     if let Some(file) = save {
-        let is_stored = status.receipt.as_ref().is_some_and(|proof| proof.receipt.code == 0);
-        let record = unsigned.and_then(|unsigned| Record::of(&unsigned.body)).filter(|_| is_stored);
+        let is_stored = status
+            .receipt
+            .as_ref()
+            .is_some_and(|proof| proof.receipt.code == 0);
+        let record = unsigned
+            .and_then(|unsigned| Record::of(&unsigned.body))
+            .filter(|_| is_stored);
         let none = || {
-            Failure::check("not_found", format!("transaction {id} is not a final record; nothing was saved"))
-                .hint("`wmall chain history --topic TOPIC` lists the records of a topic")
+            Failure::check(
+                "not_found",
+                format!("transaction {id} is not a final record; nothing was saved"),
+            )
+            .hint("`wmall chain history --topic TOPIC` lists the records of a topic")
         };
         let data = record.ok_or_else(none)?.data;
         if file == Path::new("-") {
             let mut out = std::io::stdout();
-            return out.write_all(&data).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e));
+            return out
+                .write_all(&data)
+                .and_then(|()| out.flush())
+                .map_err(|e| Failure::stdout(&e));
         }
         if file.is_file()
-            && (file.metadata().is_ok_and(|old| old.len() != data.len() as u64) || read(file)? != data)
+            && (file
+                .metadata()
+                .is_ok_and(|old| old.len() != data.len() as u64)
+                || read(file)? != data)
         {
-            let why = format!("{} exists with other content, so it was not overwritten", file.display());
+            let why = format!(
+                "{} exists with other content, so it was not overwritten",
+                file.display()
+            );
             return Err(Failure::usage(why).hint("choose another file for -O"));
         }
         replace(file, &data)?;
@@ -270,7 +349,13 @@ pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex, save: 
     let state = status.state;
     let reason = status.reason;
     let valid_until_ms = status.valid_until_ms;
-    let shown = Unexecuted { id, state, reason, valid_until_ms, unreachable };
+    let shown = Unexecuted {
+        id,
+        state,
+        reason,
+        valid_until_ms,
+        unreachable,
+    };
     context.format.print(&shown, describe)?;
     let (code, why) = match state {
         TransactionState::Dropped => ("dropped", "was dropped"),
@@ -286,9 +371,9 @@ pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex, save: 
 
 fn describe(shown: &Unexecuted) -> String {
     let until = |verb: &str| {
-        shown
-            .valid_until_ms
-            .map_or_else(String::new, |ms| format!("; {verb} {}", time(ms.saturating_add(999))))
+        shown.valid_until_ms.map_or_else(String::new, |ms| {
+            format!("; {verb} {}", time(ms.saturating_add(999)))
+        })
     };
     let state = match shown.state {
         TransactionState::Dropped => {
@@ -301,13 +386,19 @@ fn describe(shown: &Unexecuted) -> String {
         TransactionState::Expired => format!("has expired{}", until("it was valid until")),
         TransactionState::Unknown => "is unknown".into(),
         // Expiry is based on block time, which does not advance on a halted chain.
-        _ if shown.valid_until_ms.is_some_and(|until| until < wmall_runtime::clock::now_ms()) => {
+        _ if shown
+            .valid_until_ms
+            .is_some_and(|until| until < wmall_runtime::clock::now_ms()) =>
+        {
             format!(
                 "is pending{}, but no later block has confirmed its expiry yet; see `wmall chain status`",
                 until("it was valid until")
             )
         }
-        _ => format!("is pending and not final yet{}", until("it can execute until")),
+        _ => format!(
+            "is pending and not final yet{}",
+            until("it can execute until")
+        ),
     };
     match shown.unreachable.is_empty() || shown.state == TransactionState::Pending {
         true => format!("{} {state}", shown.id),

@@ -40,7 +40,10 @@ pub(crate) struct VerifyArgs {
 #[derive(Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Verified {
-    #[expect(dead_code, reason = "`export` prints this form itself; the variant gives its schema")]
+    #[expect(
+        dead_code,
+        reason = "`export` prints this form itself; the variant gives its schema"
+    )]
     Block(VerifiedBlock),
     File {
         claims: Vec<Proven>,
@@ -49,17 +52,35 @@ pub(crate) enum Verified {
 
 /// Appends one line for each text, number or flag in `value`. Account ids become addresses.
 fn add_lines(path: &str, value: &Value, out: &mut String) {
-    const ACCOUNTS: [&str; 8] =
-        ["account", "merchant", "issuer", "sender", "to", "from", "fee_payer", "arbiter"];
+    const ACCOUNTS: [&str; 8] = [
+        "account",
+        "merchant",
+        "issuer",
+        "sender",
+        "to",
+        "from",
+        "fee_payer",
+        "arbiter",
+    ];
     let child = |name: &dyn std::fmt::Display| {
-        if path.is_empty() { name.to_string() } else { format!("{path}.{name}") }
-    };
-    let is_account = path.rsplit('.').next().is_some_and(|name| ACCOUNTS.contains(&name));
-    match value {
-        Value::Object(fields) => fields.iter().for_each(|(name, field)| add_lines(&child(name), field, out)),
-        Value::Array(items) => {
-            items.iter().enumerate().for_each(|(at, item)| add_lines(&child(&at), item, out))
+        if path.is_empty() {
+            name.to_string()
+        } else {
+            format!("{path}.{name}")
         }
+    };
+    let is_account = path
+        .rsplit('.')
+        .next()
+        .is_some_and(|name| ACCOUNTS.contains(&name));
+    match value {
+        Value::Object(fields) => fields
+            .iter()
+            .for_each(|(name, field)| add_lines(&child(name), field, out)),
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .for_each(|(at, item)| add_lines(&child(&at), item, out)),
         Value::Null => {}
         Value::String(text) => match text.parse::<wmall_ledger::AccountId>() {
             Ok(account) if is_account => *out += &format!("  {path}: {}\n", account.address()),
@@ -69,42 +90,83 @@ fn add_lines(path: &str, value: &Value, out: &mut String) {
     }
 }
 
-fn describe(Proven { claim, height, time_ms, value, .. }: &Proven) -> String {
+fn describe(
+    Proven {
+        claim,
+        height,
+        time_ms,
+        value,
+        ..
+    }: &Proven,
+) -> String {
     let claim = json!(claim);
-    let (kind, subject) = claim.as_object().and_then(|claim| claim.iter().next()).unzip();
-    let absent = if value.is_null() { " does not exist" } else { "" };
+    let (kind, subject) = claim
+        .as_object()
+        .and_then(|claim| claim.iter().next())
+        .unzip();
+    let absent = if value.is_null() {
+        " does not exist"
+    } else {
+        ""
+    };
     let mut text = format!(
         "proven at block {height}, {}: {}{absent}\n",
         time(*time_ms),
         kind.map_or("", String::as_str)
     );
-    subject.into_iter().chain([value]).for_each(|value| add_lines("", value, &mut text));
+    subject
+        .into_iter()
+        .chain([value])
+        .for_each(|value| add_lines("", value, &mut text));
     text
 }
 
 fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Outcome {
     let genesis = export::load_genesis(context, genesis)?;
     let mut bytes = Vec::new();
-    let read = std::fs::File::open(file).and_then(|file| file.take(MAX_PROOF_FILE).read_to_end(&mut bytes));
+    let read = std::fs::File::open(file)
+        .and_then(|file| file.take(MAX_PROOF_FILE).read_to_end(&mut bytes));
     read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
     let claims = verify_proof_file(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
     let text = Vec::from_iter(claims.iter().map(describe)).join("\n")
         + "\nall claims are proven; amounts are in base units";
-    context.format.print(&Verified::File { claims }, |_| text.clone())
+    context
+        .format
+        .print(&Verified::File { claims }, |_| text.clone())
 }
 
 pub(super) fn run(context: &Context, args: VerifyArgs) -> Outcome {
-    let VerifyArgs { height, from, proof, tx, genesis, trust, save } = args;
+    let VerifyArgs {
+        height,
+        from,
+        proof,
+        tx,
+        genesis,
+        trust,
+        save,
+    } = args;
     match height.zip(from) {
-        Some((height, from)) => {
-            export::verify(context, height, &from, tx, &Trust { genesis, checkpoint: trust }, save.as_deref())
-        }
+        Some((height, from)) => export::verify(
+            context,
+            height,
+            &from,
+            tx,
+            &Trust {
+                genesis,
+                checkpoint: trust,
+            },
+            save.as_deref(),
+        ),
         None => check_file(context, &proof.unwrap_or_default(), genesis.as_deref()),
     }
 }
 
 pub(crate) fn bad_proof(file: &Path, why: wmall_client::ChainError) -> Failure {
-    let why = if let wmall_client::ChainError::NotProven(why) = why { why } else { why.to_string() };
+    let why = if let wmall_client::ChainError::NotProven(why) = why {
+        why
+    } else {
+        why.to_string()
+    };
     Failure::check("bad_proof", format!("{}: {why}", file.display()))
         .hint("get the file again, and check that the genesis is that of its chain")
 }

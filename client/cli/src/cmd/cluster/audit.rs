@@ -68,9 +68,12 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
         let next = lines.last().map_or(first, |l| l.number + 1);
         eprintln!("there are more entries; continue with --first {next}, or raise --limit");
     }
-    context
-        .format
-        .print(&lines, |all| table(&["no", "time", "who", "refused", "what"], all.iter().map(audit_row)))
+    context.format.print(&lines, |all| {
+        table(
+            &["no", "time", "who", "refused", "what"],
+            all.iter().map(audit_row),
+        )
+    })
 }
 
 /// Prints the entries from `first` onwards, then polls for new ones until stdout is closed.
@@ -100,8 +103,11 @@ fn audit_row(line: &AuditRecord) -> Vec<String> {
     vec![
         line.number.to_string(),
         time(line.at_ms),
-        line.by.as_ref().map_or_else(|| "-".into(), ToString::to_string),
-        line.refused.map_or_else(|| "-".into(), |code| code.to_string()),
+        line.by
+            .as_ref()
+            .map_or_else(|| "-".into(), ToString::to_string),
+        line.refused
+            .map_or_else(|| "-".into(), |code| code.to_string()),
         line.act.clone(),
     ]
 }
@@ -118,16 +124,23 @@ fn verify(file: &Path) -> Result<(), Failure> {
             "lines {} to {} form an unbroken hash chain",
             first.number, last.number
         )),
-        _ => Err(Failure::check("not_found", format!("{} contains no audit log entries", file.display()))),
+        _ => Err(Failure::check(
+            "not_found",
+            format!("{} contains no audit log entries", file.display()),
+        )),
     }
 }
 
 /// Checks that the entries are numbered consecutively and that each contains the hash of the previous one.
 fn check(lines: &[AuditRecord]) -> Result<(), Failure> {
-    let follows =
-        |pair: &[AuditRecord]| pair[1].number == pair[0].number + 1 && pair[1].before == pair[0].hash();
+    let follows = |pair: &[AuditRecord]| {
+        pair[1].number == pair[0].number + 1 && pair[1].before == pair[0].hash()
+    };
     let begins = |line: &AuditRecord| line.number != 1 || line.before == [0; 32];
-    let broken = lines.windows(2).find(|pair| !follows(pair)).map(|pair| pair[1].number);
+    let broken = lines
+        .windows(2)
+        .find(|pair| !follows(pair))
+        .map(|pair| pair[1].number);
     match broken.or_else(|| lines.first().filter(|l| !begins(l)).map(|l| l.number)) {
         Some(number) => {
             let reason = format!(

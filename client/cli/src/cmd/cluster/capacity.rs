@@ -39,7 +39,10 @@ pub(crate) struct WithChain {
     chain: ChainGrowth,
 }
 
-pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>) -> Result<(), Failure> {
+pub(crate) async fn capacity(
+    context: &Context,
+    command: Option<CapacityCommand>,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     if let Some(CapacityCommand::Plan { add, remove }) = command {
         let planned = store.plan_capacity(CapacityPlan { add, remove }).await?;
@@ -57,12 +60,12 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
     let status = store.status().await?;
     let growth = match &command {
         // The store's forecast is still useful if the chain cannot be queried.
-        Some(CapacityCommand::Forecast) => {
-            ChainGrowth::read(context, &store, &status).await.unwrap_or_else(|failure| {
+        Some(CapacityCommand::Forecast) => ChainGrowth::read(context, &store, &status)
+            .await
+            .unwrap_or_else(|failure| {
                 eprintln!("cannot determine the chain's growth: {}", failure.reason());
                 None
-            })
-        }
+            }),
         _ => None,
     };
     store.close().await;
@@ -71,13 +74,17 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
         Some(_) => {
             let now = status.now_ms;
             let Some(growth) = growth else {
-                let describe = |forecast: &Option<Forecast>| describe_forecast(forecast.as_ref(), now);
+                let describe =
+                    |forecast: &Option<Forecast>| describe_forecast(forecast.as_ref(), now);
                 return context.format.print(&status.forecast, describe);
             };
-            let all = WithChain { forecast: status.forecast, chain: growth };
-            context
-                .format
-                .print(&all, |all| describe_forecast(all.forecast.as_ref(), now) + &all.chain.describe(now))
+            let all = WithChain {
+                forecast: status.forecast,
+                chain: growth,
+            };
+            context.format.print(&all, |all| {
+                describe_forecast(all.forecast.as_ref(), now) + &all.chain.describe(now)
+            })
         }
     }
 }
@@ -92,10 +99,19 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
     };
     let row = |c: &Crossing| match c.reached {
         true => vec![ratio(c.ratio_ppm), "reached".into(), "reached".into()],
-        false => vec![ratio(c.ratio_ppm), date(c.p50_ms, now_ms), date(c.p90_ms, now_ms)],
+        false => vec![
+            ratio(c.ratio_ppm),
+            date(c.p50_ms, now_ms),
+            date(c.p90_ms, now_ms),
+        ],
     };
-    let count = |n: Option<u32>| n.map_or_else(|| "no number of nodes is enough".into(), |n| n.to_string());
-    let PeerAdvice { peer_bytes, now, in_90_days } = &forecast.peers;
+    let count =
+        |n: Option<u32>| n.map_or_else(|| "no number of nodes is enough".into(), |n| n.to_string());
+    let PeerAdvice {
+        peer_bytes,
+        now,
+        in_90_days,
+    } = &forecast.peers;
     format!(
         "growth  {} per day; 10% chance of more than {}\nfrom    {} samples over {:.1} days\npeers   nodes \
          of {} to add to stay below 0.70: {} now, {} in 90 days\n\n{}",
@@ -106,7 +122,10 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         bytes(*peer_bytes),
         count(*now),
         count(*in_90_days),
-        table(&["ratio", "expected (50%)", "early (10%)"], forecast.crossings.iter().map(row))
+        table(
+            &["ratio", "expected (50%)", "early (10%)"],
+            forecast.crossings.iter().map(row)
+        )
     )
 }
 
@@ -127,7 +146,10 @@ fn describe(report: &CapacityReport) -> String {
             format!("\n  without {what:<6} {} ({})", ratio(l.ratio_ppm), l.name)
         })
     };
-    let fullest = report.fullest_disk.as_ref().map_or_else(String::new, |disk| format!(" ({disk})"));
+    let fullest = report
+        .fullest_disk
+        .as_ref()
+        .map_or_else(String::new, |disk| format!(" ({disk})"));
     format!(
         "completeness ratio  {} ({})  {meaning}\n\u{20} overall        {}: {} needed, {} usable given the \
          zones, {} raw\n\u{20} disks hold     {}\n\u{20} fullest disk   {}{fullest}\n\u{20} not compacted  \

@@ -24,13 +24,24 @@ pub(crate) struct DrainArgs {
     pub(crate) wait: Option<std::time::Duration>,
 }
 
-pub(crate) async fn drain(context: &Context, place: NodeOrDisk, args: DrainArgs) -> Result<(), Failure> {
+pub(crate) async fn drain(
+    context: &Context,
+    place: NodeOrDisk,
+    args: DrainArgs,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let view = store.drain_view(place.clone()).await?;
     let operation = Operation::Drain(place.clone());
     // If a drain is already in progress, attach to its job instead of starting another.
     let under_way = view.job.filter(|_| !args.consent.dry_run);
-    empty(context, &store, (place, operation, under_way), args, text(&view, true)).await?;
+    empty(
+        context,
+        &store,
+        (place, operation, under_way),
+        args,
+        text(&view, true),
+    )
+    .await?;
     store.close().await;
     Ok(())
 }
@@ -42,8 +53,14 @@ pub(crate) async fn replace(
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let view = store.drain_view(old.clone()).await?;
-    let what = format!("{}; {new} takes over as many slots as it can", text(&view, true));
-    let operation = Operation::Replace { old: old.clone(), new };
+    let what = format!(
+        "{}; {new} takes over as many slots as it can",
+        text(&view, true)
+    );
+    let operation = Operation::Replace {
+        old: old.clone(),
+        new,
+    };
     empty(context, &store, (old, operation, None), args, what).await?;
     store.close().await;
     Ok(())
@@ -66,7 +83,9 @@ async fn empty(
             // The drain is already in progress, so the real command would attach to it.
             return Ok(());
         }
-        return consent::given(args.consent, store, &operation, &what).await.map(|_| ());
+        return consent::given(args.consent, store, &operation, &what)
+            .await
+            .map(|_| ());
     }
     let number = match under_way {
         Some(number) => Some(number),
@@ -90,7 +109,14 @@ pub(crate) async fn undrain(context: &Context, place: NodeOrDisk) -> Result<(), 
 }
 
 fn text(view: &DrainView, dry_run: bool) -> String {
-    let DrainView { what, slots, leaving, bytes: size, stuck, .. } = view;
+    let DrainView {
+        what,
+        slots,
+        leaving,
+        bytes: size,
+        stuck,
+        ..
+    } = view;
     if view.slots == 0 && view.leaving == 0 {
         return format!("{what} is empty: it stores no data that the cluster needs");
     }
@@ -106,7 +132,9 @@ fn text(view: &DrainView, dry_run: bool) -> String {
              suitable zones; the drain would be rejected"
         ),
         (false, _) => {
-            let job = view.job.map_or_else(String::new, |n| format!(" by job {n}"));
+            let job = view
+                .job
+                .map_or_else(String::new, |n| format!(" by job {n}"));
             format!(
                 "{what} is being drained{job}: {slots} slots with about {size} still to move, {leaving} \
                  being copied"

@@ -32,7 +32,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
     let (store, limit) = (context.connect().await?, args.limit as usize);
     let Some(first) = args.first else {
-        let Latest { lines, earlier, next } = latest(&store, limit).await?;
+        let Latest {
+            lines,
+            earlier,
+            next,
+        } = latest(&store, limit).await?;
         if args.follow {
             show(context, &lines)?;
             return follow(context, &store, next).await;
@@ -40,7 +44,9 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
         store.close().await;
         list(context, &lines)?;
         if earlier {
-            eprintln!("there are earlier events; raise --limit, or start from the oldest with --first 1");
+            eprintln!(
+                "there are earlier events; raise --limit, or start from the oldest with --first 1"
+            );
         }
         return Ok(());
     };
@@ -76,7 +82,11 @@ pub(crate) struct Latest {
 
 /// Reads the whole event log, and returns at most `most` of its latest events.
 pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, ClientError> {
-    let mut latest = Latest { lines: Vec::new(), earlier: false, next: 1 };
+    let mut latest = Latest {
+        lines: Vec::new(),
+        earlier: false,
+        next: 1,
+    };
     loop {
         let (page, more) = store.events(latest.next, PAGE).await?;
         latest.next = page.last().map_or(latest.next, |e| e.number + 1);
@@ -103,7 +113,12 @@ async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), 
 }
 
 fn list(context: &Context, lines: &[Event]) -> Result<(), Failure> {
-    let rows = |all: &&[Event]| table(&["no", "time", "kind", "what"], all.iter().map(|e| row(e).to_vec()));
+    let rows = |all: &&[Event]| {
+        table(
+            &["no", "time", "kind", "what"],
+            all.iter().map(|e| row(e).to_vec()),
+        )
+    };
     context.format.print(&lines, rows)
 }
 
@@ -115,5 +130,10 @@ fn show(context: &Context, lines: &[Event]) -> Result<(), Failure> {
 }
 
 fn row(event: &Event) -> [String; 4] {
-    [event.number.to_string(), time(event.at_ms), event.what.as_str().to_string(), event.what.to_string()]
+    [
+        event.number.to_string(),
+        time(event.at_ms),
+        event.what.as_str().to_string(),
+        event.what.to_string(),
+    ]
 }

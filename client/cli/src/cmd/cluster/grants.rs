@@ -40,9 +40,13 @@ pub(super) async fn run(context: &Context, setting: Option<Switch>) -> Result<()
     store.close().await;
     context.format.print(&GrantStatus { grants }, |status| {
         match status.grants {
-            Enforcement::On => "on: users read only the files of buckets on which they have a scope",
+            Enforcement::On => {
+                "on: users read only the files of buckets on which they have a scope"
+            }
             Enforcement::Off => "off: any user can read any file whose CID it knows",
-            Enforcement::Indexing => "not on yet: the metadata nodes are indexing the existing objects",
+            Enforcement::Indexing => {
+                "not on yet: the metadata nodes are indexing the existing objects"
+            }
         }
         .into()
     })

@@ -52,12 +52,19 @@ impl ChainCrossing {
     /// Extrapolates when the threshold is reached, assuming that the ratio is proportional to the bytes
     /// needed.
     fn of(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
-        let (needed, present) = (u128::from(capacity.needed_bytes), u128::from(capacity.ratio_ppm.max(1)));
+        let (needed, present) = (
+            u128::from(capacity.needed_bytes),
+            u128::from(capacity.ratio_ppm.max(1)),
+        );
         let left = (needed * u128::from(ratio_ppm) / present).saturating_sub(needed);
         let ms = (left * DAY).checked_div(u128::from(per_day));
         let reached = capacity.ratio_ppm >= ratio_ppm;
         let in_sight = ms.filter(|ms| !reached && *ms < HORIZON * DAY);
-        Self { ratio_ppm, reached, at_ms: in_sight.map(|ms| now_ms + ms as u64) }
+        Self {
+            ratio_ppm,
+            reached,
+            at_ms: in_sight.map(|ms| now_ms + ms as u64),
+        }
     }
 }
 
@@ -69,9 +76,13 @@ impl ChainGrowth {
         store: &Client,
         status: &ClusterStatus,
     ) -> Result<Option<Self>, Failure> {
-        let Some(config) = context.client_config()?.chain else { return Ok(None) };
+        let Some(config) = context.client_config()?.chain else {
+            return Ok(None);
+        };
         let chain = ChainClient::new(&config, context.chain_timeout())?;
-        let Some(rule) = chain.genesis().archive else { return Ok(None) };
+        let Some(rule) = chain.genesis().archive else {
+            return Ok(None);
+        };
         let name = long_bucket(&chain.genesis().id()).map_err(Failure::usage)?;
         let height = chain.block(None).await?.height;
         let from = Sequence(height.saturating_sub(SEGMENTS.saturating_mul(rule.blocks)));
@@ -84,30 +95,66 @@ impl ChainGrowth {
         };
         // A segment name beyond the chain's height cannot belong to this chain.
         let known = |(name, _): &(ArchiveName, u64)| name.last.0 <= height;
-        let all: Vec<(ArchiveName, u64)> = entries.iter().rev().filter_map(size).filter(known).collect();
-        let segments = (0..all.len()).map(|at| run(&all[at..])).max_by_key(Vec::len).unwrap_or_default();
-        let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else { return Ok(None) };
+        let all: Vec<(ArchiveName, u64)> = entries
+            .iter()
+            .rev()
+            .filter_map(size)
+            .filter(known)
+            .collect();
+        let segments = (0..all.len())
+            .map(|at| run(&all[at..]))
+            .max_by_key(Vec::len)
+            .unwrap_or_default();
+        let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else {
+            return Ok(None);
+        };
         let (first, last) = (first.first.0, last.last.0);
-        let times = [chain.block(Some(first)).await?.time_ms, chain.block(Some(last)).await?.time_ms];
-        let (blocks, total) = (last - first + 1, segments.iter().map(|(_, size)| size).sum::<u64>());
+        let times = [
+            chain.block(Some(first)).await?.time_ms,
+            chain.block(Some(last)).await?.time_ms,
+        ];
+        let (blocks, total) = (
+            last - first + 1,
+            segments.iter().map(|(_, size)| size).sum::<u64>(),
+        );
         let day = |bytes: u64| {
             let span = u128::from(times[1].saturating_sub(times[0]).max(1));
             (u128::from(bytes) * DAY / span) as u64
         };
         let pool = store.bucket(name).await?.pool;
-        let scheme = store.current_topology().await?.pools.get(&pool).map(|table| table.pool.scheme);
+        let scheme = store
+            .current_topology()
+            .await?
+            .pools
+            .get(&pool)
+            .map(|table| table.pool.scheme);
         let bytes_per_day = day(total);
-        let stored_per_day = scheme.map_or(bytes_per_day, |scheme| scheme.stored_bytes(bytes_per_day));
-        let alone = [CapacityLevel::WARNING_PPM, CapacityLevel::DANGER_PPM, 1_000_000]
-            .map(|ratio| ChainCrossing::of(ratio, &status.capacity, stored_per_day, status.now_ms));
+        let stored_per_day =
+            scheme.map_or(bytes_per_day, |scheme| scheme.stored_bytes(bytes_per_day));
+        let alone = [
+            CapacityLevel::WARNING_PPM,
+            CapacityLevel::DANGER_PPM,
+            1_000_000,
+        ]
+        .map(|ratio| ChainCrossing::of(ratio, &status.capacity, stored_per_day, status.now_ms));
         let bytes_per_block = total / blocks;
-        Ok(Some(Self { blocks, bytes_per_block, bytes_per_day, stored_per_day, alone: alone.into() }))
+        Ok(Some(Self {
+            blocks,
+            bytes_per_block,
+            bytes_per_day,
+            stored_per_day,
+            alone: alone.into(),
+        }))
     }
 
     /// Formats the growth as text to append to the capacity forecast.
     pub(crate) fn describe(&self, now_ms: u64) -> String {
         let rows = self.alone.iter().map(|crossing| {
-            let at = if crossing.reached { "reached".into() } else { date(crossing.at_ms, now_ms) };
+            let at = if crossing.reached {
+                "reached".into()
+            } else {
+                date(crossing.at_ms, now_ms)
+            };
             vec![ratio(crossing.ratio_ppm), at]
         });
         format!(
@@ -127,7 +174,10 @@ impl ChainGrowth {
 fn run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
     let mut run: Vec<(ArchiveName, u64)> = Vec::new();
     for (name, size) in all {
-        if run.last().is_none_or(|(next, _)| name.last.next() == next.first) {
+        if run
+            .last()
+            .is_none_or(|(next, _)| name.last.next() == next.first)
+        {
             run.push((*name, *size));
         }
     }
@@ -140,12 +190,19 @@ mod tests {
 
     #[test]
     fn the_chain_alone_fills_the_cluster_by_its_own_rate() {
-        let capacity =
-            CapacityReport { ratio_ppm: 750_000, needed_bytes: 750_000, ..CapacityReport::default() };
+        let capacity = CapacityReport {
+            ratio_ppm: 750_000,
+            needed_bytes: 750_000,
+            ..CapacityReport::default()
+        };
         let day = DAY as u64;
         let at = |ratio, per_day| ChainCrossing::of(ratio, &capacity, per_day, 7).at_ms;
         assert_eq!(at(850_000, 10_000), Some(7 + 10 * day));
         assert_eq!(at(700_000, 10_000), None, "reached");
-        assert_eq!([at(1_000_000, 0), at(1_000_000, 1)], [None; 2], "never, and in centuries");
+        assert_eq!(
+            [at(1_000_000, 0), at(1_000_000, 1)],
+            [None; 2],
+            "never, and in centuries"
+        );
     }
 }

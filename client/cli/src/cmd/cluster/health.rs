@@ -4,7 +4,9 @@
 
 use clap::Subcommand;
 use wmall_chain_api::StatusView;
-use wmall_client::{ChainClient, ChainError, Client, MAILBOX_FAILING, chain_health, harm_of_deletion};
+use wmall_client::{
+    ChainClient, ChainError, Client, MAILBOX_FAILING, chain_health, harm_of_deletion,
+};
 use wmall_mail::ServiceUrl;
 use wmall_proto::health::{
     Finding, Severity, access_health, gateway_health, health_with, keep_deletion_held, worst,
@@ -43,17 +45,26 @@ pub(crate) async fn run(
     mailbox: Option<ServiceUrl>,
 ) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
-        context.confirm("note: the configuration lists no metadata nodes, so only the chain is checked");
-        let (answers, of_chain, of_mailbox) =
-            tokio::join!(validator_statuses(context), chain_findings(context), mailbox_findings(mailbox));
-        return report(context, &[chain_health(&answers?), of_chain, of_mailbox].concat());
+        context.confirm(
+            "note: the configuration lists no metadata nodes, so only the chain is checked",
+        );
+        let (answers, of_chain, of_mailbox) = tokio::join!(
+            validator_statuses(context),
+            chain_findings(context),
+            mailbox_findings(mailbox)
+        );
+        return report(
+            context,
+            &[chain_health(&answers?), of_chain, of_mailbox].concat(),
+        );
     }
     let store = context.connect().await?;
     let mute = match command {
         None => None,
-        Some(HealthCommand::Mute { code, ttl }) => {
-            Some(Operation::Mute { code, for_ms: Some(ttl.as_millis() as u64) })
-        }
+        Some(HealthCommand::Mute { code, ttl }) => Some(Operation::Mute {
+            code,
+            for_ms: Some(ttl.as_millis() as u64),
+        }),
         Some(HealthCommand::Unmute { code }) => Some(Operation::Mute { code, for_ms: None }),
     };
     if let Some(mute) = mute {
@@ -62,18 +73,29 @@ pub(crate) async fn run(
         return Ok(());
     }
     let status = store.status().await?;
-    let (answers, of_chain, of_mailbox) =
-        tokio::join!(validator_statuses(context), chain_findings(context), mailbox_findings(mailbox));
+    let (answers, of_chain, of_mailbox) = tokio::join!(
+        validator_statuses(context),
+        chain_findings(context),
+        mailbox_findings(mailbox)
+    );
     let answers = answers?;
     let of_store = store_network(&store, &status).await?;
-    let gateways = if status.feature_level >= GATEWAYS { store.gateways().await? } else { Vec::new() };
+    let gateways = if status.feature_level >= GATEWAYS {
+        store.gateways().await?
+    } else {
+        Vec::new()
+    };
     let is_access_held = status.feature_level >= GUARDED_RESTORES && store.is_access_held().await?;
     let mut findings = health_with(
         &status,
         &[
             gateway_health(&gateways),
             access_health(is_access_held),
-            if status.feature_level >= LIFECYCLE { store.upkeep().await?.findings() } else { Vec::new() },
+            if status.feature_level >= LIFECYCLE {
+                store.upkeep().await?.findings()
+            } else {
+                Vec::new()
+            },
             chain_health(&answers),
             of_store.findings(&STORE_NETWORK),
             of_chain,
@@ -105,24 +127,39 @@ fn report(context: &Context, findings: &[Finding]) -> Result<(), Failure> {
 pub(crate) async fn validator_statuses(
     context: &Context,
 ) -> Result<Vec<(Address, Result<StatusView, ChainError>)>, Failure> {
-    let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
+    let Some(chain) = context.client_config()?.chain else {
+        return Ok(Vec::new());
+    };
     Ok(match ChainClient::new(&chain, context.chain_timeout()) {
         Ok(client) => client.statuses().await,
         // Report this as a finding, so that a broken chain configuration does not hide the store's findings.
-        Err(error) => {
-            chain.validators.into_iter().next().map(|address| (address, Err(error))).into_iter().collect()
-        }
+        Err(error) => chain
+            .validators
+            .into_iter()
+            .next()
+            .map(|address| (address, Err(error)))
+            .into_iter()
+            .collect(),
     })
 }
 
 /// Returns the links between the store's nodes, if the cluster measures them.
-pub(crate) async fn store_network(store: &Client, status: &ClusterStatus) -> Result<NetworkStatus, Failure> {
-    Ok(if status.feature_level >= WIDE_AREA { store.network().await? } else { NetworkStatus::default() })
+pub(crate) async fn store_network(
+    store: &Client,
+    status: &ClusterStatus,
+) -> Result<NetworkStatus, Failure> {
+    Ok(if status.feature_level >= WIDE_AREA {
+        store.network().await?
+    } else {
+        NetworkStatus::default()
+    })
 }
 
 /// Returns the links between the validators. [`validator_statuses`] reports a broken configuration.
 pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
-    let Ok(chain) = context.chain() else { return NetworkStatus::default() };
+    let Ok(chain) = context.chain() else {
+        return NetworkStatus::default();
+    };
     chain.links().await.status()
 }
 
@@ -144,7 +181,12 @@ pub(crate) async fn archive_at_risk(
 
 /// Returns a bucket that holds a chain's archive.
 pub(super) async fn archive_bucket(store: &Client) -> Result<Option<BucketName>, Failure> {
-    Ok(store.buckets().await?.into_iter().map(|bucket| bucket.name).find(wmall_archive::is_long_bucket))
+    Ok(store
+        .buckets()
+        .await?
+        .into_iter()
+        .map(|bucket| bucket.name)
+        .find(wmall_archive::is_long_bucket))
 }
 
 fn describe(findings: &[Finding]) -> String {
@@ -156,19 +198,30 @@ fn describe(findings: &[Finding]) -> String {
         Severity::Error => "error",
         Severity::Warning => "warning",
     };
-    let row = |f: &Finding| vec![severity(f).into(), f.code.into(), f.what.clone(), f.advice.into()];
+    let row = |f: &Finding| {
+        vec![
+            severity(f).into(),
+            f.code.into(),
+            f.what.clone(),
+            f.advice.into(),
+        ]
+    };
     table(&["", "code", "what", "try"], findings.iter().map(row))
 }
 
 /// Returns the findings about the validators' links and the ledger's backlog.
 async fn chain_findings(context: &Context) -> Vec<Finding> {
-    let Ok(chain) = context.chain() else { return Vec::new() };
+    let Ok(chain) = context.chain() else {
+        return Vec::new();
+    };
     let (links, backlog) = tokio::join!(chain.links(), chain.backlog_findings());
     [links.status().findings(&CHAIN_NETWORK), backlog].concat()
 }
 
 async fn mailbox_findings(service: Option<ServiceUrl>) -> Vec<Finding> {
-    let Some(service) = service else { return Vec::new() };
+    let Some(service) = service else {
+        return Vec::new();
+    };
     Vec::from_iter(service.check().await.err().map(|failed| Finding {
         code: MAILBOX_FAILING,
         severity: Severity::Warning,

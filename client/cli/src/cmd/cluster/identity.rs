@@ -111,7 +111,12 @@ pub(crate) enum UserCommand {
     /// identity, renews the certificate.
     Init {
         /// Join token from `wmall node token create`.
-        #[arg(long, value_name = "TOKEN", env = "WMALL_TOKEN", hide_env_values = true)]
+        #[arg(
+            long,
+            value_name = "TOKEN",
+            env = "WMALL_TOKEN",
+            hide_env_values = true
+        )]
         join: JoinToken,
         /// Directory to write the identity and client.toml to.
         #[arg(long)]
@@ -132,15 +137,22 @@ pub(crate) struct NewToken {
 
 pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<(), Failure> {
     match command {
-        TokenCommand::Create { role, name, scopes, ttl, wait_for_layout } => {
-            create(context, role.into(), name, scopes, ttl, wait_for_layout).await
-        }
+        TokenCommand::Create {
+            role,
+            name,
+            scopes,
+            ttl,
+            wait_for_layout,
+        } => create(context, role.into(), name, scopes, ttl, wait_for_layout).await,
         TokenCommand::Ls => {
             let store = context.connect().await?;
             let tokens = store.tokens().await?;
             store.close().await;
             context.format.print(&tokens, |all| {
-                table(&["id", "role", "name", "scopes", "expires", "by", "used"], all.iter().map(row))
+                table(
+                    &["id", "role", "name", "scopes", "expires", "by", "used"],
+                    all.iter().map(row),
+                )
             })
         }
         TokenCommand::Rm { id } => {
@@ -148,10 +160,14 @@ pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<()
             let tokens = store.tokens().await?;
             let found = tokens
                 .iter()
-                .find(|t| t.id.short().eq_ignore_ascii_case(wmall_runtime::text::hex_digits(&id)))
+                .find(|t| {
+                    t.id.short()
+                        .eq_ignore_ascii_case(wmall_runtime::text::hex_digits(&id))
+                })
                 .map(|t| t.id);
             let found = found.ok_or_else(|| {
-                Failure::check("not_found", format!("there is no token {id}")).hint("`wmall node token ls`")
+                Failure::check("not_found", format!("there is no token {id}"))
+                    .hint("`wmall node token ls`")
             })?;
             store.drop_token(found).await?;
             store.close().await;
@@ -169,14 +185,26 @@ async fn create(
     wait_for_layout: bool,
 ) -> Result<(), Failure> {
     if wait_for_layout && role != Role::Data {
-        return Err(Failure::check("bad_request", "only data nodes are part of the layout".to_string())
-            .hint("omit --wait-for-layout"));
+        return Err(Failure::check(
+            "bad_request",
+            "only data nodes are part of the layout".to_string(),
+        )
+        .hint("omit --wait-for-layout"));
     }
     let store = context.connect().await?;
-    let token = store.create_token(role, name.clone(), scopes.clone(), ttl, wait_for_layout).await?;
+    let token = store
+        .create_token(role, name.clone(), scopes.clone(), ttl, wait_for_layout)
+        .await?;
     store.close().await;
     let ttl_ms = ttl.as_millis() as u64;
-    let new = NewToken { id: token.id(), role, name, scopes, ttl_ms, token: token.to_string() };
+    let new = NewToken {
+        id: token.id(),
+        role,
+        name,
+        scopes,
+        ttl_ms,
+        token: token.to_string(),
+    };
     if !context.quiet {
         eprintln!(
             "token {} for role {role}, single use, valid for {}",
@@ -202,14 +230,24 @@ fn row(token: &TokenRecord) -> Vec<String> {
 
 fn words(scopes: &[Scope]) -> String {
     let words: Vec<String> = scopes.iter().map(ToString::to_string).collect();
-    if words.is_empty() { "-".into() } else { words.join(" ") }
+    if words.is_empty() {
+        "-".into()
+    } else {
+        words.join(" ")
+    }
 }
 
-pub(crate) async fn revoke(context: &Context, name: NodeName, role: Option<Role>) -> Result<(), Failure> {
+pub(crate) async fn revoke(
+    context: &Context,
+    name: NodeName,
+    role: Option<Role>,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let revoked = store.revoke(name, role).await?;
     store.close().await;
-    context.format.print(&revoked, |revoked| format!("revoked: {revoked}"))?;
+    context
+        .format
+        .print(&revoked, |revoked| format!("revoked: {revoked}"))?;
     if revoked.role == Role::Metadata && !context.quiet {
         let name = revoked.name;
         eprintln!(
@@ -229,7 +267,11 @@ pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), 
             let users = store.users().await?;
             store.close().await;
             context.format.print(&users, |all| {
-                table(&["user", "scopes"], all.iter().map(|u| vec![u.name.to_string(), words(&u.scopes)]))
+                table(
+                    &["user", "scopes"],
+                    all.iter()
+                        .map(|u| vec![u.name.to_string(), words(&u.scopes)]),
+                )
             })
         }
         UserCommand::Set { name, scopes } => {

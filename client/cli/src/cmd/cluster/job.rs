@@ -72,7 +72,12 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
         JobCommand::Resume { number } => (number, JobChange::Resume),
         JobCommand::Cancel { number } => (number, JobChange::Cancel),
     };
-    store.operate(Operation::Job { number: change.0, change: change.1 }).await?;
+    store
+        .operate(Operation::Job {
+            number: change.0,
+            change: change.1,
+        })
+        .await?;
     let job = store.job(change.0).await?;
     store.close().await;
     context.format.print(&job, describe)
@@ -93,15 +98,17 @@ pub(crate) async fn wait_for_job(
         match view.job.state {
             JobState::Done => return Ok(view),
             JobState::Cancelled => {
-                return Err(Failure::check("cancelled", format!("job {number} was cancelled")));
+                return Err(Failure::check(
+                    "cancelled",
+                    format!("job {number} was cancelled"),
+                ));
             }
             JobState::Running | JobState::Paused => {}
         }
         if begun.elapsed() >= limit {
             let reason = format!("timed out waiting for job {number}: {}", progress(&view));
-            return Err(
-                Failure::goes_on(reason).hint(format!("keep waiting with `wmall job watch {number}`"))
-            );
+            return Err(Failure::goes_on(reason)
+                .hint(format!("keep waiting with `wmall job watch {number}`")));
         }
         if told.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
             told = Instant::now();
@@ -113,10 +120,21 @@ pub(crate) async fn wait_for_job(
 
 fn progress(view: &JobView) -> String {
     let left = view.slots_left + view.leaving;
-    let eta = view.eta_ms.map_or_else(String::new, |ms| format!(", about {} left", span(ms)));
+    let eta = view
+        .eta_ms
+        .map_or_else(String::new, |ms| format!(", about {} left", span(ms)));
     let permille = view.permille();
-    let unit = if view.job.kind == JobKind::Move { "objects" } else { "slots" };
-    format!("{}.{}%, {left} of {} {unit} left{eta}", permille / 10, permille % 10, view.job.slots)
+    let unit = if view.job.kind == JobKind::Move {
+        "objects"
+    } else {
+        "slots"
+    };
+    format!(
+        "{}.{}%, {left} of {} {unit} left{eta}",
+        permille / 10,
+        permille % 10,
+        view.job.slots
+    )
 }
 
 fn span(ms: u64) -> String {
@@ -136,7 +154,10 @@ fn list(jobs: &[JobView]) -> String {
             time(v.job.created_ms),
         ]
     };
-    table(&["job", "kind", "what", "state", "done", "left", "begun"], jobs.iter().map(row))
+    table(
+        &["job", "kind", "what", "state", "done", "left", "begun"],
+        jobs.iter().map(row),
+    )
 }
 
 pub(crate) fn describe(view: &JobView) -> String {

@@ -85,31 +85,55 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
     match command {
         KeyCommand::Create(KeyArgs { user, scopes, ttl }) => {
             let (id, secret) = store.create_key(user, scopes, ttl).await?;
-            let show =
-                |key: &NewKey| format!("AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}", key.id, key.secret);
-            context.format.print(&NewKey { id, secret: secret.expose() }, show)?;
+            let show = |key: &NewKey| {
+                format!(
+                    "AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}",
+                    key.id, key.secret
+                )
+            };
+            context.format.print(
+                &NewKey {
+                    id,
+                    secret: secret.expose(),
+                },
+                show,
+            )?;
             context.confirm("the secret is not shown again");
         }
-        KeyCommand::Import { id, args: KeyArgs { user, scopes, ttl } } => {
+        KeyCommand::Import {
+            id,
+            args: KeyArgs { user, scopes, ttl },
+        } => {
             store
-                .import_key(ImportedKey { name: id.clone(), secret: read_secret()? }, user, scopes, ttl)
+                .import_key(
+                    ImportedKey {
+                        name: id.clone(),
+                        secret: read_secret()?,
+                    },
+                    user,
+                    scopes,
+                    ttl,
+                )
                 .await?;
             context.confirm(format!("imported access key {id}"));
         }
         KeyCommand::Ls => {
             let mut imported = store.imported_keys().await?;
-            let keys = Vec::from_iter(
-                store
-                    .keys()
-                    .await?
-                    .into_iter()
-                    .map(|key| ShownKey { imported_as: imported.remove(&key.id), key }),
-            );
+            let keys = Vec::from_iter(store.keys().await?.into_iter().map(|key| ShownKey {
+                imported_as: imported.remove(&key.id),
+                key,
+            }));
             let row = |ShownKey { key, imported_as }: &ShownKey| {
                 let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
-                let scopes = if scopes.is_empty() { "as the user".into() } else { scopes.join(" ") };
+                let scopes = if scopes.is_empty() {
+                    "as the user".into()
+                } else {
+                    scopes.join(" ")
+                };
                 vec![
-                    imported_as.as_ref().map_or(key.id.to_string(), |name| format!("{name} ({})", key.id)),
+                    imported_as
+                        .as_ref()
+                        .map_or(key.id.to_string(), |name| format!("{name} ({})", key.id)),
                     key.user.to_string(),
                     scopes,
                     time(key.created_ms),
@@ -117,7 +141,10 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
                 ]
             };
             context.format.print(&keys, |keys| {
-                table(&["id", "user", "scopes", "created", "expires"], keys.iter().map(row))
+                table(
+                    &["id", "user", "scopes", "created", "expires"],
+                    keys.iter().map(row),
+                )
             })?;
         }
         KeyCommand::Rm { id } => {
@@ -148,8 +175,7 @@ pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
     if !(Duration::from_secs(1)..=MAX_PRESIGNED).contains(&args.ttl) {
         return Err(Failure::usage("--ttl must be between 1 second and 7 days"));
     }
-    let hint =
-        "set AWS_ENDPOINT_URL to the gateway's URL, and export the two lines that `wmall key create` prints";
+    let hint = "set AWS_ENDPOINT_URL to the gateway's URL, and export the two lines that `wmall key create` prints";
     let variable = |name| {
         std::env::var(name)
             .map(|value| value.trim().to_string())
@@ -163,13 +189,19 @@ pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
         key: variable("AWS_ACCESS_KEY_ID")?,
         secret: variable("AWS_SECRET_ACCESS_KEY")?,
     };
-    let host = ["http://", "https://"].iter().find_map(|scheme| signer.endpoint.strip_prefix(scheme));
-    if host
-        .is_none_or(|host| host.trim_end_matches('/').is_empty() || host.trim_end_matches('/').contains('/'))
-    {
+    let host = ["http://", "https://"]
+        .iter()
+        .find_map(|scheme| signer.endpoint.strip_prefix(scheme));
+    if host.is_none_or(|host| {
+        host.trim_end_matches('/').is_empty() || host.trim_end_matches('/').contains('/')
+    }) {
         return Err(Failure::usage(
             "AWS_ENDPOINT_URL must be a URL without a path, such as https://s3.example.org",
         ));
     }
-    line(&signer.presign(&format!("{bucket}/{name}"), ::time::OffsetDateTime::now_utc(), args.ttl))
+    line(&signer.presign(
+        &format!("{bucket}/{name}"),
+        ::time::OffsetDateTime::now_utc(),
+        args.ttl,
+    ))
 }

@@ -54,7 +54,8 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
         LayoutCommand::Apply { draft, consent } => {
             let change = LayoutChange::Apply { version: draft };
             let what = describe(&store.layout().await?);
-            let given = consent::given(consent, &store, &Operation::Layout(change.clone()), &what).await?;
+            let given =
+                consent::given(consent, &store, &Operation::Layout(change.clone()), &what).await?;
             given.then_some(change)
         }
         LayoutCommand::Revert => Some(LayoutChange::Revert),
@@ -69,33 +70,62 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
 
 /// Formats a current value, followed by the value that the node has requested if that awaits approval.
 fn asked(there: String, waits: Option<&impl std::fmt::Display>) -> String {
-    waits.map_or_else(|| there.clone(), |asked| format!("{there} (requested: {asked})"))
+    waits.map_or_else(
+        || there.clone(),
+        |asked| format!("{there} (requested: {asked})"),
+    )
 }
 
 fn describe(view: &LayoutView) -> String {
-    let change =
-        |before: String, after: String| if before == after { before } else { format!("{before} -> {after}") };
+    let change = |before: String, after: String| {
+        if before == after {
+            before
+        } else {
+            format!("{before} -> {after}")
+        }
+    };
     let disk = |d: &LayoutDisk| {
         vec![
             format!("{}/{}", d.node, d.name),
-            asked(change(d.zone.to_string(), d.draft_zone.to_string()), d.waiting_zone.as_ref()),
-            asked(change(d.weight.to_string(), d.draft_weight.to_string()), d.waiting_weight.as_ref()),
+            asked(
+                change(d.zone.to_string(), d.draft_zone.to_string()),
+                d.waiting_zone.as_ref(),
+            ),
+            asked(
+                change(d.weight.to_string(), d.draft_weight.to_string()),
+                d.waiting_weight.as_ref(),
+            ),
             change(d.slots.to_string(), d.draft_slots.to_string()),
             bytes(d.bytes_in),
             bytes(d.bytes_out),
             d.why_nothing.clone().unwrap_or_default(),
         ]
     };
-    let columns = ["disk", "zone", "weight", "slots", "incoming", "outgoing", "why unused"];
+    let columns = [
+        "disk",
+        "zone",
+        "weight",
+        "slots",
+        "incoming",
+        "outgoing",
+        "why unused",
+    ];
     let disks = table(&columns, view.disks.iter().map(disk));
     let zone = |(zone, comes, goes): &(wmall_proto::ZoneName, u64, u64)| {
         vec![zone.to_string(), bytes(*comes), bytes(*goes)]
     };
-    let zones = table(&["zone", "incoming", "outgoing"], view.zones.iter().map(zone));
+    let zones = table(
+        &["zone", "incoming", "outgoing"],
+        view.zones.iter().map(zone),
+    );
     let head = match view.version {
         None if view.slots == 0 => "nothing is staged, and nothing would move".to_string(),
         None => {
-            format!("nothing is staged; {} slots move for rebalancing ({})", view.slots, bytes(view.bytes))
+            format!(
+                "nothing is staged; {} slots move for rebalancing ({})",
+                view.slots,
+                bytes(view.bytes)
+            )
         }
         Some(version) => format!(
             "draft {version}: {} slots would move, about {}; apply it with `wmall layout apply --draft \
@@ -106,10 +136,17 @@ fn describe(view: &LayoutView) -> String {
     };
     let stuck = match view.stuck {
         0 => String::new(),
-        n => format!("\n{n} slots could not be placed in a suitable zone: this draft would be rejected"),
+        n => format!(
+            "\n{n} slots could not be placed in a suitable zone: this draft would be rejected"
+        ),
     };
     let waits = |d: &&LayoutDisk| d.waiting_zone.is_some() || d.waiting_weight.is_some();
-    let mut nodes: Vec<&str> = view.disks.iter().filter(waits).map(|d| d.node.as_str()).collect();
+    let mut nodes: Vec<&str> = view
+        .disks
+        .iter()
+        .filter(waits)
+        .map(|d| d.node.as_str())
+        .collect();
     nodes.dedup();
     let waiting = match nodes.is_empty() {
         true => String::new(),

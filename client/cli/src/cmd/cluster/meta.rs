@@ -141,12 +141,30 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
     match command {
         MetaCommand::Snapshot(command) => snapshot(context, command).await,
         MetaCommand::Member(command) => member(context, command).await,
-        MetaCommand::Rebuild { file, backup, data, map_of, without_silent } => {
-            rebuild(context, &file, backup.as_deref(), &data, (map_of.as_ref(), without_silent)).await
+        MetaCommand::Rebuild {
+            file,
+            backup,
+            data,
+            map_of,
+            without_silent,
+        } => {
+            rebuild(
+                context,
+                &file,
+                backup.as_deref(),
+                &data,
+                (map_of.as_ref(), without_silent),
+            )
+            .await
         }
         MetaCommand::Recover(args) => super::recover::recover(context, &args).await,
-        MetaCommand::AllowAccess { dry_run } => super::restored::allow_access(context, dry_run).await,
-        MetaCommand::AllowDeletion { force, archive_checked } => {
+        MetaCommand::AllowAccess { dry_run } => {
+            super::restored::allow_access(context, dry_run).await
+        }
+        MetaCommand::AllowDeletion {
+            force,
+            archive_checked,
+        } => {
             let store = context.connect().await?;
             if !force && !archive_checked && store.status().await?.deletion_held {
                 let answers = validator_statuses(context).await?;
@@ -164,13 +182,19 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
 }
 
 fn old_snapshot(file: &Path) -> Failure {
-    Failure::old_format(file)
-        .hint(format!("restore it with the old binary, {}", wmall_proto::release::MIGRATE_HINT))
+    Failure::old_format(file).hint(format!(
+        "restore it with the old binary, {}",
+        wmall_proto::release::MIGRATE_HINT
+    ))
 }
 
 async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
     match command {
-        SnapshotCommand::Save { file, local: true, from: None } => super::recover::save(context, &file).await,
+        SnapshotCommand::Save {
+            file,
+            local: true,
+            from: None,
+        } => super::recover::save(context, &file).await,
         SnapshotCommand::Save { file, from, .. } => save(context, &file, from.as_ref()).await,
         SnapshotCommand::Verify { file } => {
             let failed = |e| match e {
@@ -183,7 +207,9 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 0 => Ok(()),
                 n => Err(Failure::check(
                     "inconsistent",
-                    format!("the snapshot is inconsistent: recounting its records found {n} differences"),
+                    format!(
+                        "the snapshot is inconsistent: recounting its records found {n} differences"
+                    ),
                 )),
             }
         }
@@ -191,7 +217,9 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             let config = node_config::metadata_node(context.role_config()?)?;
             let failed = |e: RestoreError| match &e {
                 RestoreError::Snapshot(SnapshotError::Format1 { .. }) => old_snapshot(&file),
-                RestoreError::Init(living @ InitError::Living { .. }) => Failure::metadata_init(living),
+                RestoreError::Init(living @ InitError::Living { .. }) => {
+                    Failure::metadata_init(living)
+                }
                 _ => Failure::local(format!("cannot restore {}", file.display()), &e),
             };
             let (summary, life) = restore(&config, &file, life).await.map_err(failed)?;
@@ -215,9 +243,18 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             context.format.print(&all, |all| {
                 let row = |s: &wmall_proto::rpc::SnapshotInfo| {
                     let kind = if s.backup { "backup" } else { "raft" };
-                    vec![s.member.clone(), kind.into(), bytes(s.bytes), time(s.written_ms), s.name.clone()]
+                    vec![
+                        s.member.clone(),
+                        kind.into(),
+                        bytes(s.bytes),
+                        time(s.written_ms),
+                        s.name.clone(),
+                    ]
                 };
-                table(&["member", "kind", "size", "written", "file"], all.iter().map(row))
+                table(
+                    &["member", "kind", "size", "written", "file"],
+                    all.iter().map(row),
+                )
             })
         }
     }
@@ -225,11 +262,17 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
 
 /// Downloads a snapshot from the leader, or from the member `from`. The file appears under its name only once
 /// it is complete, verified and synced.
-async fn save(context: &Context, file: &Path, from: Option<&wmall_proto::NodeName>) -> Result<(), Failure> {
+async fn save(
+    context: &Context,
+    file: &Path,
+    from: Option<&wmall_proto::NodeName>,
+) -> Result<(), Failure> {
     let failed = |e| Failure::local(format!("cannot write {}", file.display()), &e);
     let store = context.connect().await?;
-    let (scratch, out) =
-        (ScratchFolder::beside(file).map_err(failed)?, OutFile::create(file).map_err(failed)?);
+    let (scratch, out) = (
+        ScratchFolder::beside(file).map_err(failed)?,
+        OutFile::create(file).map_err(failed)?,
+    );
     let staged = out.staged(&scratch);
     let mut writer = tokio::fs::File::create(&staged).await.map_err(failed)?;
     match from {
@@ -256,12 +299,20 @@ async fn rebuild(
         .and_then(|backup| backup.canonicalize().ok())
         .is_some_and(|backup| file.canonicalize().is_ok_and(|file| file == backup))
     {
-        return Err(Failure::usage("the result would overwrite the backup").hint("choose another file"));
+        return Err(
+            Failure::usage("the result would overwrite the backup").hint("choose another file")
+        );
     }
     let config = context.client_config()?;
     let failed = |e| Failure::local("cannot rebuild the metadata", &e);
-    let rebuilding =
-        wmall_metadata_node::rebuild_onto(backup, &config.identity_dir, data, map_of, without_silent, file);
+    let rebuilding = wmall_metadata_node::rebuild_onto(
+        backup,
+        &config.identity_dir,
+        data,
+        map_of,
+        without_silent,
+        file,
+    );
     let rebuilt = rebuilding.await;
     let rebuilt = rebuilt.map_err(failed)?;
     if !context.quiet {
@@ -313,13 +364,24 @@ async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure
                 let row = |m: &wmall_proto::status::MemberStatus| {
                     let role = if m.leader { "leader" } else { "follower" };
                     let matched = m.matched.map_or_else(|| "-".into(), |i| i.to_string());
-                    vec![m.id.to_string(), m.name.clone(), m.address.clone(), role.into(), matched]
+                    vec![
+                        m.id.to_string(),
+                        m.name.clone(),
+                        m.address.clone(),
+                        role.into(),
+                        matched,
+                    ]
                 };
-                table(&["id", "name", "address", "role", "log"], all.iter().map(row))
+                table(
+                    &["id", "name", "address", "role", "log"],
+                    all.iter().map(row),
+                )
             });
         }
         MemberCommand::Add { member, id } => {
-            store.add_member(id, member.name.clone(), member.address).await?;
+            store
+                .add_member(id, member.name.clone(), member.address)
+                .await?;
             context.confirm(format!("added {} as member {id}", member.name));
         }
         MemberCommand::SetAddress { member } => {

@@ -26,15 +26,25 @@ impl Validators {
     /// Queries the status of every configured validator. Reports `name` as not found if no chain is
     /// configured.
     async fn ask(context: &Context, name: &NodeName) -> Result<Self, Failure> {
-        let chain = context.client_config()?.chain.ok_or_else(|| unknown(name))?;
+        let chain = context
+            .client_config()?
+            .chain
+            .ok_or_else(|| unknown(name))?;
         let client = ChainClient::new(&chain, context.chain_timeout())?;
-        Ok(Self { answers: client.statuses().await, client })
+        Ok(Self {
+            answers: client.statuses().await,
+            client,
+        })
     }
 
     fn address_of(&self, name: &NodeName) -> Result<&Address, RpcError> {
-        let found =
-            self.answers.iter().find(|(_, status)| status.as_ref().is_ok_and(|s| s.name == name.as_str()));
-        found.map(|(address, _)| address).ok_or_else(|| unknown(name))
+        let found = self
+            .answers
+            .iter()
+            .find(|(_, status)| status.as_ref().is_ok_and(|s| s.name == name.as_str()));
+        found
+            .map(|(address, _)| address)
+            .ok_or_else(|| unknown(name))
     }
 }
 
@@ -59,12 +69,19 @@ pub(crate) async fn set(
         // work without a metadata leader.
         let _ = tokio::time::timeout(LEADER_LIMIT, store.current_topology()).await;
     }
-    let validators =
-        if is_in_map(&store, &name) { None } else { Some(Validators::ask(context, &name).await?) };
+    let validators = if is_in_map(&store, &name) {
+        None
+    } else {
+        Some(Validators::ask(context, &name).await?)
+    };
     for (key, value) in &settings {
         let key = if key == "log" { "log.filter" } else { key };
         match &validators {
-            Some(all) => all.client.change_setting(all.address_of(&name)?, key, value).await?,
+            Some(all) => {
+                all.client
+                    .change_setting(all.address_of(&name)?, key, value)
+                    .await?
+            }
             None => store.change_setting(&name, key, value).await?,
         }
     }
@@ -76,30 +93,42 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     let store = context.connect().await?;
     // Get the current map from the leader: a lagging member may not know a node that has just joined.
     store.current_topology().await?;
-    let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| is_in_map(&store, name));
+    let (nodes, others): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|name| is_in_map(&store, name));
     let view = store.stop_view(nodes).await;
     store.close().await;
     let view = view?;
     check_quorum_without(context, &others).await?;
     context.format.print(&view, |view| {
         let (now, without) = (grades(&view.now), grades(&view.without));
-        let chain = if others.is_empty() { "" } else { "\nthe chain can continue without these validators" };
+        let chain = if others.is_empty() {
+            ""
+        } else {
+            "\nthe chain can continue without these validators"
+        };
         format!("chunks now:       {now}\nduring the stop:  {without}{chain}")
     })?;
     let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
-    view.harm().map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
+    view.harm()
+        .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }
 
 /// Fails if the chain would lose its quorum without the named validators.
 async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(), Failure> {
-    let Some(first) = names.first() else { return Ok(()) };
+    let Some(first) = names.first() else {
+        return Ok(());
+    };
     let validators = Validators::ask(context, first).await?;
-    names.iter().try_for_each(|name| validators.address_of(name).map(drop))?;
+    names
+        .iter()
+        .try_for_each(|name| validators.address_of(name).map(drop))?;
     let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
     if let Some(harm) = validators.client.links().await.harm_of_stop(&names) {
-        return Err(Failure::refused(harm)
-            .hint("repair these links first; a validator that has just started needs a few seconds"));
+        return Err(Failure::refused(harm).hint(
+            "repair these links first; a validator that has just started needs a few seconds",
+        ));
     }
     let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
-    harm_of_stop(&validators.answers, &names).map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
+    harm_of_stop(&validators.answers, &names)
+        .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }

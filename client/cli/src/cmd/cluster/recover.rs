@@ -49,15 +49,29 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     if args.dry_run {
         return context.format.print(survivor.standing(), |_| what);
     }
-    consent::explicit(args.yes, &what, "add --yes to proceed, or --dry-run to review what would be lost")
-        .await?;
+    consent::explicit(
+        args.yes,
+        &what,
+        "add --yes to proceed, or --dry-run to review what would be lost",
+    )
+    .await?;
     let recovered = survivor.recover().await?;
-    context.format.print(&recovered, |r| format!("{}\n\n{}", describe(&r.snapshot), steps(path, r)))
+    context.format.print(&recovered, |r| {
+        format!("{}\n\n{}", describe(&r.snapshot), steps(path, r))
+    })
 }
 
 /// Describes where the member's log ends, and what a recovery would lose.
 fn losses(standing: &Standing) -> String {
-    let Standing { member, id, last, last_term, term, members, .. } = standing;
+    let Standing {
+        member,
+        id,
+        last,
+        last_term,
+        term,
+        members,
+        ..
+    } = standing;
     let names = members.iter().map(|m| {
         let role = if m.voter { "" } else { " (was still joining)" };
         format!("{} {}={}{role}", m.id, m.name, m.address)
@@ -81,7 +95,11 @@ fn losses(standing: &Standing) -> String {
 }
 
 fn uncertain(standing: &Standing) -> String {
-    let Standing { applied, past_applied, .. } = standing;
+    let Standing {
+        applied,
+        past_applied,
+        ..
+    } = standing;
     format!(
         "applied     {applied}; {past_applied} later entries may or may not have been committed, and are \
          treated as committed"
@@ -90,8 +108,18 @@ fn uncertain(standing: &Standing) -> String {
 
 /// Lists the steps that the operator must take after a recovery.
 fn steps(config: &Path, recovered: &Recovered) -> String {
-    let Recovered { standing, address, kept, .. } = recovered;
-    let Standing { member, id, members, .. } = standing;
+    let Recovered {
+        standing,
+        address,
+        kept,
+        ..
+    } = recovered;
+    let Standing {
+        member,
+        id,
+        members,
+        ..
+    } = standing;
     let next = members.iter().map(|m| m.id).max().unwrap_or(0) + 1;
     let (config, kept) = (config.display(), kept.display());
     format!(

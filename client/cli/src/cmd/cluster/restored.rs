@@ -38,17 +38,36 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     let store = context.connect().await?;
     let level = store.status().await?.feature_level;
     let mut all = Vec::new();
-    let mut add =
-        |kind, name: &dyn ToString, state| all.push(Reviewed { kind, name: name.to_string(), state });
+    let mut add = |kind, name: &dyn ToString, state| {
+        all.push(Reviewed {
+            kind,
+            name: name.to_string(),
+            state,
+        })
+    };
     let join = |scopes: &[Scope]| Vec::from_iter(scopes.iter().map(ToString::to_string)).join(" ");
     for revoked in &store.current_topology().await?.revoked {
-        add("revoked", &revoked.actor.name, revoked.actor.role.to_string());
+        add(
+            "revoked",
+            &revoked.actor.name,
+            revoked.actor.role.to_string(),
+        );
     }
     for user in store.users().await? {
         add("user", &user.name, join(&user.scopes));
     }
-    for key in if level >= GATEWAYS { store.keys().await? } else { Vec::new() } {
-        add("access key", &key.id, format!("for {} {}", key.user, join(&key.scopes)).trim_end().into());
+    for key in if level >= GATEWAYS {
+        store.keys().await?
+    } else {
+        Vec::new()
+    } {
+        add(
+            "access key",
+            &key.id,
+            format!("for {} {}", key.user, join(&key.scopes))
+                .trim_end()
+                .into(),
+        );
     }
     for bucket in store.buckets().await? {
         let is_public = level >= GATEWAYS && store.is_public(bucket.name.clone()).await?;
@@ -60,7 +79,10 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
         add(
             "bucket",
             &bucket.name,
-            format!("{}, retention {retention}", if is_public { "PUBLIC" } else { "private" }),
+            format!(
+                "{}, retention {retention}",
+                if is_public { "PUBLIC" } else { "private" }
+            ),
         );
         for right in store.sharing(bucket.name.clone()).await?.rights {
             add("right", &bucket.name, right.to_string());
@@ -73,7 +95,8 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     context.format.print(&all, |all| {
         table(
             &["kind", "name", "state"],
-            all.iter().map(|one| vec![one.kind.into(), one.name.clone(), one.state.clone()]),
+            all.iter()
+                .map(|one| vec![one.kind.into(), one.name.clone(), one.state.clone()]),
         )
     })?;
     if dry_run {

@@ -44,7 +44,9 @@ impl Bundle {
         header.set_size(bytes.len() as u64);
         header.set_mode(0o600);
         header.set_mtime(wmall_runtime::clock::now_ms() / 1000);
-        let added = self.tar.append_data(&mut header, format!("wmall-support/{name}"), bytes);
+        let added = self
+            .tar
+            .append_data(&mut header, format!("wmall-support/{name}"), bytes);
         added.map_err(|e| Failure::local("cannot assemble the bundle", &e))
     }
 
@@ -58,7 +60,9 @@ impl Bundle {
             Ok(parts) => {
                 let names = ["settings.toml", "metrics.txt", "log.txt"].into_iter();
                 let mut all = names.zip(&parts);
-                all.try_for_each(|(name, text)| self.add(&format!("{process}/{name}"), text.as_bytes()))
+                all.try_for_each(|(name, text)| {
+                    self.add(&format!("{process}/{name}"), text.as_bytes())
+                })
             }
             Err(error) => {
                 self.missing.push(format!("{process}: {error}"));
@@ -90,22 +94,33 @@ impl Bundle {
 pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure> {
     // Do not require a connection: a bundle is needed most when the cluster does not respond.
     let store = context.open().await?;
-    let mut bundle = Bundle { tar: tar::Builder::new(Vec::new()), missing: Vec::new() };
-    let (status, events, jobs, layout) =
-        tokio::join!(store.status(), latest(&store, EVENTS), store.jobs(), store.layout());
+    let mut bundle = Bundle {
+        tar: tar::Builder::new(Vec::new()),
+        missing: Vec::new(),
+    };
+    let (status, events, jobs, layout) = tokio::join!(
+        store.status(),
+        latest(&store, EVENTS),
+        store.jobs(),
+        store.layout()
+    );
     bundle.answer("health.json", status.as_ref().map(health))?;
     bundle.answer("status.json", status)?;
     bundle.answer("events.json", events.map(|latest| latest.lines))?;
     bundle.answer("jobs.json", jobs)?;
     bundle.answer("layout.json", layout)?;
     for (node, report) in store.reports(|_| true).await {
-        bundle.report(&node, report.map(|report| [report.settings, report.metrics, report.log]))?;
+        bundle.report(
+            &node,
+            report.map(|report| [report.settings, report.metrics, report.log]),
+        )?;
     }
     store.close().await;
     if let Some(chain) = context.client_config()?.chain {
         let chain = ChainClient::new(&chain, context.chain_timeout())?;
         let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
-        let named = |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));
+        let named =
+            |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));
         for (validator, status) in statuses {
             bundle.answer(&format!("{}.json", named(&validator)), status)?;
         }

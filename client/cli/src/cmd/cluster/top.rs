@@ -34,12 +34,15 @@ struct Shown {
 /// Shows the status until the user presses `q`, Escape or Ctrl-C.
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     if !std::io::stdout().is_terminal() {
-        return Err(
-            Failure::usage("`top` needs a terminal").hint("`wmall status` prints the same information once")
-        );
+        return Err(Failure::usage("`top` needs a terminal")
+            .hint("`wmall status` prints the same information once"));
     }
     let store = context.connect().await?;
-    let mut shown = Shown { status: store.status().await?, at: Instant::now(), error: None };
+    let mut shown = Shown {
+        status: store.status().await?,
+        at: Instant::now(),
+        error: None,
+    };
     let failed = |e: std::io::Error| Failure::local("cannot draw on this terminal", &e);
     let mut terminal = ratatui::try_init().map_err(failed)?;
     let outcome = async {
@@ -62,7 +65,13 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
                     }
                 };
                 match answer {
-                    Ok(status) => shown = Shown { status, at: Instant::now(), error: None },
+                    Ok(status) => {
+                        shown = Shown {
+                            status,
+                            at: Instant::now(),
+                            error: None,
+                        }
+                    }
                     Err(error) => shown.error = Some(error.to_string()),
                 }
             }
@@ -79,8 +88,11 @@ fn quit_requested() -> std::io::Result<bool> {
     if !event::poll(POLL_INTERVAL)? {
         return Ok(false);
     }
-    let Event::Key(key) = event::read()? else { return Ok(false) };
-    let is_interrupt = key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('c');
+    let Event::Key(key) = event::read()? else {
+        return Ok(false);
+    };
+    let is_interrupt =
+        key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('c');
     Ok(is_interrupt || matches!(key.code, KeyCode::Char('q') | KeyCode::Esc))
 }
 
@@ -105,23 +117,35 @@ fn draw(frame: &mut Frame<'_>, shown: &Shown) {
     let [head, ratio, chunks, finding, nodes] = Layout::vertical(parts).areas(frame.area());
 
     let age = match &shown.error {
-        Some(error) => {
-            Line::from(format!("last updated {} s ago: {error}", shown.at.elapsed().as_secs())).red()
-        }
+        Some(error) => Line::from(format!(
+            "last updated {} s ago: {error}",
+            shown.at.elapsed().as_secs()
+        ))
+        .red(),
         None => Line::from("press q to quit").dim(),
     };
-    frame.render_widget(Paragraph::new(vec![Line::from(status.summary.clone()).bold(), age]), head);
+    frame.render_widget(
+        Paragraph::new(vec![Line::from(status.summary.clone()).bold(), age]),
+        head,
+    );
 
     frame.render_widget(ratio_gauge(&status.capacity), ratio);
 
     let grade = |grade: Grade| {
         let count = status.chunks.get(grade);
-        let style = if count == 0 { Style::new().dim() } else { Style::new().fg(color(grade)) };
+        let style = if count == 0 {
+            Style::new().dim()
+        } else {
+            Style::new().fg(color(grade))
+        };
         Span::styled(format!("{count} {}   ", grade.as_str()), style)
     };
     let mut line: Vec<Span<'_>> = Grade::ALL.map(grade).into();
     let repair = &status.repair;
-    line.push(Span::raw(format!("{} slots moving, {} queued", repair.moving, repair.waiting)));
+    line.push(Span::raw(format!(
+        "{} slots moving, {} queued",
+        repair.moving, repair.waiting
+    )));
     frame.render_widget(Line::from(line), chunks);
 
     frame.render_widget(findings_list(&findings), finding);
@@ -133,7 +157,8 @@ fn draw(frame: &mut Frame<'_>, shown: &Shown) {
         Constraint::Length(24),
         Constraint::Length(10),
     ];
-    let columns = Row::new(["node", "zone", "state", "used", "missing"]).add_modifier(Modifier::DIM);
+    let columns =
+        Row::new(["node", "zone", "state", "used", "missing"]).add_modifier(Modifier::DIM);
     let table = Table::new(status.nodes.iter().map(node_row), widths).header(columns);
     frame.render_widget(table.block(Block::bordered().title("data nodes")), nodes);
 }
@@ -145,9 +170,12 @@ fn ratio_gauge(capacity: &CapacityReport) -> Gauge<'static> {
         CapacityLevel::Warning => Color::Yellow,
         _ => Color::Red,
     };
-    let gauge =
-        Gauge::default().block(Block::bordered().title("completeness ratio (how full), warning at 0.70"));
-    gauge.gauge_style(level).ratio(fill.clamp(0.0, 1.0)).label(format!("{fill:.2} ({})", capacity.fullness()))
+    let gauge = Gauge::default()
+        .block(Block::bordered().title("completeness ratio (how full), warning at 0.70"));
+    gauge
+        .gauge_style(level)
+        .ratio(fill.clamp(0.0, 1.0))
+        .label(format!("{fill:.2} ({})", capacity.fullness()))
 }
 
 fn findings_list(findings: &[Finding]) -> Paragraph<'static> {
@@ -157,7 +185,10 @@ fn findings_list(findings: &[Finding]) -> Paragraph<'static> {
             Severity::Warning => Style::new().fg(Color::Yellow),
             Severity::Error => Style::new().fg(Color::Red),
         };
-        Line::from(vec![Span::styled(format!("{} ", f.code), style), Span::raw(f.what.clone())])
+        Line::from(vec![
+            Span::styled(format!("{} ", f.code), style),
+            Span::raw(f.what.clone()),
+        ])
     };
     let mut lines: Vec<Line<'_>> = findings.iter().map(row).collect();
     if lines.is_empty() {
@@ -172,9 +203,18 @@ fn node_row(node: &NodeStatus) -> Row<'static> {
         NodeState::Suspect => Style::new().fg(Color::Yellow),
         NodeState::Down => Style::new().fg(Color::Red),
     };
-    let used =
-        format!("{} of {}", bytes(node.sum(|d| d.segment_bytes)), bytes(node.sum(|d| d.capacity_bytes)));
+    let used = format!(
+        "{} of {}",
+        bytes(node.sum(|d| d.segment_bytes)),
+        bytes(node.sum(|d| d.capacity_bytes))
+    );
     let missing = node.sum(|d| d.tickets).to_string();
-    Row::new([node.name.to_string(), node.zone.to_string(), node.state.as_str().into(), used, missing])
-        .style(style)
+    Row::new([
+        node.name.to_string(),
+        node.zone.to_string(),
+        node.state.as_str().into(),
+        used,
+        missing,
+    ])
+    .style(style)
 }

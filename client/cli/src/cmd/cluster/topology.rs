@@ -185,9 +185,17 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
     match command {
         NodeCommand::Rewards(command) => storage::run(context, &context.chain()?, command).await,
         NodeCommand::Token(command) => identity::token(context, command).await,
-        NodeCommand::Drain { name, args } => drain::drain(context, NodeOrDisk::node(name), args).await,
+        NodeCommand::Drain { name, args } => {
+            drain::drain(context, NodeOrDisk::node(name), args).await
+        }
         NodeCommand::Undrain { name } => drain::undrain(context, NodeOrDisk::node(name)).await,
-        NodeCommand::Maintenance { name, time, end, force, consent } => {
+        NodeCommand::Maintenance {
+            name,
+            time,
+            end,
+            force,
+            consent,
+        } => {
             let for_ms = (!end).then_some(time.as_millis() as u64);
             let what = match end {
                 true => format!(
@@ -198,24 +206,42 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
                     humantime::format_duration(time)
                 ),
             };
-            operate(context, Operation::Maintenance { node: name, for_ms, force }, Some((consent, what)))
-                .await
+            operate(
+                context,
+                Operation::Maintenance {
+                    node: name,
+                    for_ms,
+                    force,
+                },
+                Some((consent, what)),
+            )
+            .await
         }
         NodeCommand::Set { name, settings } => process::set(context, name, settings).await,
-        NodeCommand::Revoke { name, role } => identity::revoke(context, name, role.map(Into::into)).await,
-        NodeCommand::Ls => context.format.print(&fetch_status(context).await?.nodes, |all| nodes(all)),
+        NodeCommand::Revoke { name, role } => {
+            identity::revoke(context, name, role.map(Into::into)).await
+        }
+        NodeCommand::Ls => context
+            .format
+            .print(&fetch_status(context).await?.nodes, |all| nodes(all)),
         NodeCommand::OkToStop { names } => process::ok_to_stop(context, names).await,
         NodeCommand::Show { name } => {
             let store = context.connect().await?;
             let status = store.status().await?;
             let found = status.nodes.into_iter().find(|n| n.name == name);
-            let missing = || RpcError::not_found(format!("data node named {name}")).hint("`wmall node ls`");
+            let missing =
+                || RpcError::not_found(format!("data node named {name}")).hint("`wmall node ls`");
             let place = found.ok_or_else(missing)?;
             let grades = store.grades(GradesOf::Node(name)).await?;
             store.close().await;
             context.format.print(&Graded { place, grades }, |shown| {
                 let node = std::slice::from_ref(&shown.place);
-                format!("{}\n\n{}\n\n{}", nodes(node), disks(node), now_and_without(&shown.grades))
+                format!(
+                    "{}\n\n{}\n\n{}",
+                    nodes(node),
+                    disks(node),
+                    now_and_without(&shown.grades)
+                )
             })
         }
     }
@@ -237,7 +263,10 @@ async fn operate(
         store.operate(operation).await?;
     } else if let Some((_, what)) = what {
         context.format.print(&Would { would: what }, |w| {
-            format!("dry run, nothing was changed; the effect would be: {}", w.would)
+            format!(
+                "dry run, nothing was changed; the effect would be: {}",
+                w.would
+            )
         })?;
     }
     store.close().await;
@@ -246,12 +275,18 @@ async fn operate(
 
 pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), Failure> {
     match command {
-        DiskCommand::Ls => context.format.print(&fetch_status(context).await?.nodes, |all| disks(all)),
+        DiskCommand::Ls => context
+            .format
+            .print(&fetch_status(context).await?.nodes, |all| disks(all)),
         DiskCommand::Show { disk } => {
             let store = context.connect().await?;
             let mut status = store.status().await?;
             status.nodes.retain(|n| n.name == disk.node);
-            let is_it = |d: &DiskStatus| disk.disk.as_ref().is_some_and(|name| d.name == name.as_str());
+            let is_it = |d: &DiskStatus| {
+                disk.disk
+                    .as_ref()
+                    .is_some_and(|name| d.name == name.as_str())
+            };
             status.nodes.iter_mut().for_each(|n| n.disks.retain(&is_it));
             let found = status.nodes.into_iter().find(|n| !n.disks.is_empty());
             let missing = || RpcError::not_found(format!("disk {disk}")).hint("`wmall disk ls`");
@@ -259,12 +294,18 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
             let grades = store.grades(GradesOf::Disk(place.disks[0].id)).await?;
             store.close().await;
             context.format.print(&Graded { place, grades }, |shown| {
-                format!("{}\n\n{}", disks(std::slice::from_ref(&shown.place)), now_and_without(&shown.grades))
+                format!(
+                    "{}\n\n{}",
+                    disks(std::slice::from_ref(&shown.place)),
+                    now_and_without(&shown.grades)
+                )
             })
         }
         DiskCommand::Drain { disk, args } => drain::drain(context, disk, args).await,
         DiskCommand::Undrain { disk } => drain::undrain(context, disk).await,
-        DiskCommand::Replace { old, with, args } => drain::replace(context, (old, with), args).await,
+        DiskCommand::Replace { old, with, args } => {
+            drain::replace(context, (old, with), args).await
+        }
         DiskCommand::Release { disk } => operate(context, Operation::Release(disk), None).await,
         DiskCommand::Rm { disk, consent } => {
             let what = format!(
@@ -293,20 +334,33 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
     };
     let topology = store.current_topology().await?;
     let missing = || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`");
-    let table_of = topology.pools.values().find(|t| t.pool.name == name).ok_or_else(missing)?;
+    let table_of = topology
+        .pools
+        .values()
+        .find(|t| t.pool.name == name)
+        .ok_or_else(missing)?;
     let pool = table_of.pool.id;
-    let beyond = || RpcError::not_found(format!("placement group of pool {name}")).hint("`wmall pg ls`");
+    let beyond =
+        || RpcError::not_found(format!("placement group of pool {name}")).hint("`wmall pg ls`");
     if wanted.is_some_and(|n| n as usize >= table_of.rows.len()) {
         return Err(beyond().into());
     }
     let graded = match wanted {
-        Some(number) => vec![(number, store.grades(GradesOf::Group(pool, PgId(number))).await?)],
+        Some(number) => vec![(
+            number,
+            store.grades(GradesOf::Group(pool, PgId(number))).await?,
+        )],
         None => (0..).zip(store.group_grades(pool).await?).collect(),
     };
     store.close().await;
     let group = |(number, grades): (u32, GradesView)| {
         let row = table_of.rows.get(number as usize)?.clone();
-        (all || grades.now.worst() > Grade::Stable).then_some(Group { pool, number, row, grades })
+        (all || grades.now.worst() > Grade::Stable).then_some(Group {
+            pool,
+            number,
+            row,
+            grades,
+        })
     };
     let groups: Vec<Group> = graded.into_iter().filter_map(group).collect();
     context.format.print(&groups, |groups| {
@@ -327,7 +381,15 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
                 grades(&g.grades.without),
             ]
         };
-        let columns = ["group", "row", "slots", "moving", "dirty", "now", "without the worst node"];
+        let columns = [
+            "group",
+            "row",
+            "slots",
+            "moving",
+            "dirty",
+            "now",
+            "without the worst node",
+        ];
         table(&columns, groups.iter().map(row))
     })
 }

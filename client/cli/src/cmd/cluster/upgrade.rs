@@ -67,27 +67,50 @@ pub(crate) struct Releases {
 
 /// Queries the release of each validator in the client configuration.
 async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
-    let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
-    let statuses = ChainClient::new(&chain, context.chain_timeout())?.statuses().await;
+    let Some(chain) = context.client_config()?.chain else {
+        return Ok(Vec::new());
+    };
+    let statuses = ChainClient::new(&chain, context.chain_timeout())?
+        .statuses()
+        .await;
     let process = |(address, status): (Address, Result<StatusView, _>)| {
         let status = status.ok();
-        let name = status.as_ref().map_or_else(|| address.to_string(), |status| status.name.clone());
+        let name = status
+            .as_ref()
+            .map_or_else(|| address.to_string(), |status| status.name.clone());
         let release = status.and_then(|status| status.release).map(|release| {
-            let ReleaseView { version, oldest_level, newest_level } = release;
-            Release { version, oldest_level, newest_level }
+            let ReleaseView {
+                version,
+                oldest_level,
+                newest_level,
+            } = release;
+            Release {
+                version,
+                oldest_level,
+                newest_level,
+            }
         });
-        Process { name, role: VALIDATOR, release }
+        Process {
+            name,
+            role: VALIDATOR,
+            release,
+        }
     };
     Ok(statuses.into_iter().map(process).collect())
 }
 
 /// Explains why validators that use this store cannot be checked, if there are any.
-async fn unchecked_validators(context: &Context, store: &Client) -> Result<Option<String>, Failure> {
+async fn unchecked_validators(
+    context: &Context,
+    store: &Client,
+) -> Result<Option<String>, Failure> {
     if context.client_config()?.chain.is_some() {
         return Ok(None);
     }
     // A viewer cannot list buckets.
-    let archive = super::health::archive_bucket(store).await.unwrap_or_default();
+    let archive = super::health::archive_bucket(store)
+        .await
+        .unwrap_or_default();
     Ok(archive.map(|bucket| {
         format!(
             "the validators of bucket {bucket} were not checked; list them in `[chain]` of the configuration"
@@ -110,35 +133,59 @@ impl Releases {
         let mut processes: Vec<Process> = members.chain(nodes).collect();
         // The feature level belongs to the store, so only its nodes determine it. Validators merely have to
         // support it.
-        let levels = processes.iter().map(|process| process.release.as_ref().map(|r| r.newest_level));
-        let known_by_all = levels.collect::<Option<Vec<u32>>>().and_then(|all| all.into_iter().min());
+        let levels = processes
+            .iter()
+            .map(|process| process.release.as_ref().map(|r| r.newest_level));
+        let known_by_all = levels
+            .collect::<Option<Vec<u32>>>()
+            .and_then(|all| all.into_iter().min());
         processes.extend(validators);
-        Self { feature_level: status.feature_level, known_by_all, processes }
+        Self {
+            feature_level: status.feature_level,
+            known_by_all,
+            processes,
+        }
     }
 
     /// Returns the names of the validators that do not report support for feature level `level`.
     fn validators_without(&self, level: u32) -> Vec<String> {
         let lacks = |process: &&Process| {
-            let knows = process.release.as_ref().is_some_and(|release| release.newest_level >= level);
+            let knows = process
+                .release
+                .as_ref()
+                .is_some_and(|release| release.newest_level >= level);
             process.role == VALIDATOR && !knows
         };
-        self.processes.iter().filter(lacks).map(|process| process.name.clone()).collect()
+        self.processes
+            .iter()
+            .filter(lacks)
+            .map(|process| process.name.clone())
+            .collect()
     }
 
     fn describe(&self) -> String {
         let row = |process: &Process| {
             let (release, levels) = match &process.release {
-                Some(r) => (r.version.clone(), format!("{} to {}", r.oldest_level, r.newest_level)),
+                Some(r) => (
+                    r.version.clone(),
+                    format!("{} to {}", r.oldest_level, r.newest_level),
+                ),
                 None => ("unknown".into(), String::new()),
             };
             vec![process.name.clone(), process.role.into(), release, levels]
         };
-        let all = table(&["process", "", "release", "feature levels"], self.processes.iter().map(row));
+        let all = table(
+            &["process", "", "release", "feature levels"],
+            self.processes.iter().map(row),
+        );
         let level = self.feature_level;
         let next = match self.known_by_all {
             None => "a process has not reported its release yet".into(),
             Some(known) if known > level && !self.validators_without(known).is_empty() => {
-                format!("level {known} needs an upgrade of {}", self.validators_without(known).join(", "))
+                format!(
+                    "level {known} needs an upgrade of {}",
+                    self.validators_without(known).join(", ")
+                )
             }
             Some(known) if known > level => {
                 let brings: Vec<_> = LEVELS
@@ -159,7 +206,10 @@ impl Releases {
 
 async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
     let releases = Releases::of(&store.status().await?, validators(context).await?);
-    unchecked_validators(context, store).await?.iter().for_each(|why| eprintln!("warning: {why}"));
+    unchecked_validators(context, store)
+        .await?
+        .iter()
+        .for_each(|why| eprintln!("warning: {why}"));
     context.format.print(&releases, Releases::describe)
 }
 
@@ -179,23 +229,44 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     let mut checks = evaluate(&status, validators(context).await?);
     if let Some(why) = unchecked_validators(context, store).await? {
         checks.retain(|check| check.what != VALIDATORS_READY);
-        checks.push(Check { what: VALIDATORS_READY, problem: Some(why), is_needed: false });
+        checks.push(Check {
+            what: VALIDATORS_READY,
+            problem: Some(why),
+            is_needed: false,
+        });
     }
     let mut needed = Vec::new();
-    for node in status.nodes.iter().filter(|node| node.state == NodeState::Up) {
-        let harm = store.stop_view(vec![NodeName::clone(&node.name)]).await?.harm();
+    for node in status
+        .nodes
+        .iter()
+        .filter(|node| node.state == NodeState::Up)
+    {
+        let harm = store
+            .stop_view(vec![NodeName::clone(&node.name)])
+            .await?
+            .harm();
         needed.extend(harm.map(|harm| format!("without {}, {harm}", node.name)));
     }
     let problem = (!needed.is_empty()).then(|| needed.join("; "));
-    checks.push(Check { what: "any one data node can be stopped", problem, is_needed: true });
+    checks.push(Check {
+        what: "any one data node can be stopped",
+        problem,
+        is_needed: true,
+    });
     context.format.print(&checks, |checks| {
         let row = |check: &Check| {
             let verdict = match check {
                 Check { problem: None, .. } => "ok",
-                Check { is_needed: true, .. } => "no",
+                Check {
+                    is_needed: true, ..
+                } => "no",
                 _ => "note",
             };
-            vec![verdict.into(), check.what.into(), check.problem.clone().unwrap_or_default()]
+            vec![
+                verdict.into(),
+                check.what.into(),
+                check.problem.clone().unwrap_or_default(),
+            ]
         };
         table(&["", "condition", "problem"], checks.iter().map(row))
     })?;
@@ -212,27 +283,54 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
 /// Evaluates the preconditions that can be decided from the cluster status and the validators' releases.
 fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
     let named = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
-    let away = status.members.iter().filter(|m| m.silent_ms > MEMBER_SILENT_MS);
-    let behind = status.members.iter().filter(|m| m.behind.is_none_or(|entries| entries > MEMBER_BEHIND));
-    let down = status.nodes.iter().filter(|node| node.state != NodeState::Up);
+    let away = status
+        .members
+        .iter()
+        .filter(|m| m.silent_ms > MEMBER_SILENT_MS);
+    let behind = status
+        .members
+        .iter()
+        .filter(|m| m.behind.is_none_or(|entries| entries > MEMBER_BEHIND));
+    let down = status
+        .nodes
+        .iter()
+        .filter(|node| node.state != NodeState::Up);
     let chunks = &status.chunks;
     let incomplete = chunks.warning + chunks.danger + chunks.unavailable + chunks.lost;
     let repair = &status.repair;
     let moving = repair.moving + repair.waiting + repair.stuck;
-    let backups: Vec<_> = status.members.iter().filter_map(|member| member.backup.as_ref()).collect();
+    let backups: Vec<_> = status
+        .members
+        .iter()
+        .filter_map(|member| member.backup.as_ref())
+        .collect();
     let has_backups = !backups.is_empty();
-    let is_young = backups.iter().any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
+    let is_young = backups
+        .iter()
+        .any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
     let releases = Releases::of(status, validators);
     let lagging = releases.validators_without(status.feature_level);
-    let unfinished = releases.known_by_all.is_some_and(|known| known > status.feature_level);
-    let check = |what, problem| Check { what, problem, is_needed: true };
+    let unfinished = releases
+        .known_by_all
+        .is_some_and(|known| known > status.feature_level);
+    let check = |what, problem| Check {
+        what,
+        problem,
+        is_needed: true,
+    };
     vec![
-        check("every metadata node responds", named(away.map(|m| m.name.clone()).collect())),
+        check(
+            "every metadata node responds",
+            named(away.map(|m| m.name.clone()).collect()),
+        ),
         check(
             "every metadata node is caught up with the log",
             named(behind.map(|m| m.name.clone()).collect()),
         ),
-        check("every data node responds", named(down.map(|n| n.name.to_string()).collect())),
+        check(
+            "every data node responds",
+            named(down.map(|n| n.name.to_string()).collect()),
+        ),
         check(VALIDATORS_READY, named(lagging)),
         check(
             "every chunk has all its pieces",
@@ -269,19 +367,31 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
         None => present + 1,
         Some(_) if LEVELS.iter().any(|(level, _)| *level > present) => present + 1,
         Some(_) => {
-            return line(&format!("the cluster is at feature level {present}, which is already the newest"));
+            return line(&format!(
+                "the cluster is at feature level {present}, which is already the newest"
+            ));
         }
     };
     // The metadata nodes check their own releases and those of the data nodes. They do not track validators,
     // so check those here.
     let old = releases.validators_without(level);
     if !old.is_empty() {
-        let reason =
-            format!("these validators do not report support for feature level {level}: {}", old.join(", "));
-        return Err(Failure::refused(reason).hint("upgrade or start them first; see `wmall upgrade status`"));
+        let reason = format!(
+            "these validators do not report support for feature level {level}: {}",
+            old.join(", ")
+        );
+        return Err(Failure::refused(reason)
+            .hint("upgrade or start them first; see `wmall upgrade status`"));
     }
-    unchecked_validators(context, store).await?.iter().for_each(|why| eprintln!("warning: {why}"));
-    let unseen = match releases.processes.iter().any(|process| process.role == VALIDATOR) {
+    unchecked_validators(context, store)
+        .await?
+        .iter()
+        .for_each(|why| eprintln!("warning: {why}"));
+    let unseen = match releases
+        .processes
+        .iter()
+        .any(|process| process.role == VALIDATOR)
+    {
         true => "Clients",
         false => "Clients, and validators of any chain that is not in this configuration,",
     };
@@ -306,17 +416,47 @@ mod tests {
         let process = |level: Option<u32>| Process {
             name: "p".into(),
             role: "data node",
-            release: level.map(|newest_level| Release { version: "1".into(), oldest_level: 1, newest_level }),
+            release: level.map(|newest_level| Release {
+                version: "1".into(),
+                oldest_level: 1,
+                newest_level,
+            }),
         };
         let known = |levels: &[Option<u32>]| {
             let processes: Vec<_> = levels.iter().map(|level| process(*level)).collect();
-            Releases { feature_level: 1, known_by_all: None, processes }
+            Releases {
+                feature_level: 1,
+                known_by_all: None,
+                processes,
+            }
         };
-        let text = Releases { known_by_all: Some(2), ..known(&[Some(2)]) }.describe();
-        assert!(text.contains("every process supports level 2") && text.contains("viewer"), "{text}");
-        let processes = vec![process(Some(2)), Process { role: VALIDATOR, ..process(Some(1)) }];
-        let text = Releases { feature_level: 1, known_by_all: Some(2), processes }.describe();
+        let text = Releases {
+            known_by_all: Some(2),
+            ..known(&[Some(2)])
+        }
+        .describe();
+        assert!(
+            text.contains("every process supports level 2") && text.contains("viewer"),
+            "{text}"
+        );
+        let processes = vec![
+            process(Some(2)),
+            Process {
+                role: VALIDATOR,
+                ..process(Some(1))
+            },
+        ];
+        let text = Releases {
+            feature_level: 1,
+            known_by_all: Some(2),
+            processes,
+        }
+        .describe();
         assert!(text.contains("level 2 needs an upgrade of p"), "{text}");
-        assert!(known(&[None]).describe().contains("has not reported its release"));
+        assert!(
+            known(&[None])
+                .describe()
+                .contains("has not reported its release")
+        );
     }
 }

@@ -151,27 +151,54 @@ pub(crate) enum GovCommand {
 }
 
 fn describe(association: &Association) -> String {
-    let since = association
-        .since_ms
-        .map_or("the council".into(), |ms| format!("the association, since {}", time(ms)));
+    let since = association.since_ms.map_or("the council".into(), |ms| {
+        format!("the association, since {}", time(ms))
+    });
     let election = association.election.iter().flat_map(|election| {
-        let state =
-            if election.until_ms > wmall_runtime::clock::now_ms() { "is open until" } else { "ended at" };
+        let state = if election.until_ms > wmall_runtime::clock::now_ms() {
+            "is open until"
+        } else {
+            "ended at"
+        };
         [
-            ("election", format!("number {} {state} {}", election.number, time(election.until_ms))),
+            (
+                "election",
+                format!(
+                    "number {} {state} {}",
+                    election.number,
+                    time(election.until_ms)
+                ),
+            ),
             ("next", time(election.next_ms)),
         ]
     });
-    let row = |Contender { key, candidate, has_seat, is_running, is_offender, votes, rank }: &Contender| {
+    let row = |Contender {
+                   key,
+                   candidate,
+                   has_seat,
+                   is_running,
+                   is_offender,
+                   votes,
+                   rank,
+               }: &Contender| {
         let state = match (is_offender, is_running) {
             (true, _) => "equivocated",
-            _ if candidate.as_ref().is_some_and(|candidate| candidate.is_retiring) => "retiring",
+            _ if candidate
+                .as_ref()
+                .is_some_and(|candidate| candidate.is_retiring) =>
+            {
+                "retiring"
+            }
             (_, Some(true)) => "running",
             (_, Some(false)) => "missing",
             (_, None) => "not seen yet",
         };
         vec![
-            candidate.as_ref().map_or("not a candidate".into(), |candidate| candidate.member.address()),
+            candidate
+                .as_ref()
+                .map_or("not a candidate".into(), |candidate| {
+                    candidate.member.address()
+                }),
             if *has_seat { "yes" } else { "no" }.into(),
             state.into(),
             votes.to_string(),
@@ -182,11 +209,17 @@ fn describe(association: &Association) -> String {
     format!(
         "{}\n{}",
         fields(
-            [("decides", since), ("weight", association.total_weight.to_string())]
-                .into_iter()
-                .chain(election)
+            [
+                ("decides", since),
+                ("weight", association.total_weight.to_string())
+            ]
+            .into_iter()
+            .chain(election)
         ),
-        table(&["member", "seat", "state", "votes", "rank", "node"], association.contenders.iter().map(row))
+        table(
+            &["member", "seat", "state", "votes", "rank", "node"],
+            association.contenders.iter().map(row)
+        )
     )
 }
 
@@ -198,17 +231,26 @@ fn read_node(file: &Path) -> Outcome<Node> {
 }
 
 async fn power(context: &Context, chain: &ChainClient, member: &MerchantOf) -> Outcome {
-    context.format.print(&chain.voting_power(&member.account(chain).await?).await?, |power| {
-        let lock = &power.lock;
-        let unlocking = format!("{} WMALL, until {}", wmall(lock.unlocking), time(lock.unlock_ms));
-        let more = [
-            (lock.unlocking > 0).then_some(("unlocking", unlocking)),
-            (!lock.group.is_empty()).then(|| ("group", lock.group.clone())),
-        ];
-        let head =
-            [("weight", power.weight.to_string()), ("locked", format!("{} WMALL", wmall(lock.locked)))];
-        fields(head.into_iter().chain(more.into_iter().flatten()))
-    })
+    context.format.print(
+        &chain.voting_power(&member.account(chain).await?).await?,
+        |power| {
+            let lock = &power.lock;
+            let unlocking = format!(
+                "{} WMALL, until {}",
+                wmall(lock.unlocking),
+                time(lock.unlock_ms)
+            );
+            let more = [
+                (lock.unlocking > 0).then_some(("unlocking", unlocking)),
+                (!lock.group.is_empty()).then(|| ("group", lock.group.clone())),
+            ];
+            let head = [
+                ("weight", power.weight.to_string()),
+                ("locked", format!("{} WMALL", wmall(lock.locked))),
+            ];
+            fields(head.into_iter().chain(more.into_iter().flatten()))
+        },
+    )
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovCommand) -> Outcome {
@@ -220,7 +262,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         GovCommand::Cancel { proposal, out } => {
             return propose(context, chain, Act::Cancel { proposal }.body(), &out).await;
         }
-        GovCommand::HandOver { out } => return propose(context, chain, Act::HandOver.body(), &out).await,
+        GovCommand::HandOver { out } => {
+            return propose(context, chain, Act::HandOver.body(), &out).await;
+        }
         GovCommand::Group { member, group, out } => {
             let act = Act::SetGroup {
                 member: member.account(chain).await?,
@@ -228,7 +272,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             };
             return propose(context, chain, act.body(), &out).await;
         }
-        GovCommand::Ready { sign, member, address, out } => {
+        GovCommand::Ready {
+            sign,
+            member,
+            address,
+            out,
+        } => {
             let key = load(&sign.key)?;
             let member = member.checked(chain).await?;
             if key.account() == member {
@@ -253,20 +302,56 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         GovCommand::Stand { file, execute } => (Act::Stand(read_node(&file)?), execute),
         GovCommand::Follow { file, execute } => (Act::Follow(read_node(&file)?), execute),
         GovCommand::Retire { execute } => (Act::Retire, execute),
-        GovCommand::Elect { candidates, execute } => {
+        GovCommand::Elect {
+            candidates,
+            execute,
+        } => {
             let accounts = candidates.iter().map(|candidate| candidate.account(chain));
-            (Act::Elect { candidates: futures_util::future::try_join_all(accounts).await? }, execute)
+            (
+                Act::Elect {
+                    candidates: futures_util::future::try_join_all(accounts).await?,
+                },
+                execute,
+            )
         }
-        GovCommand::Propose { motion, script: Some(script), option, execute } => {
-            (Act::ProposePoll { motion: motion.motion(chain)?, script, options: option }, execute)
-        }
-        GovCommand::Ballot { proposal, ballot, execute } => {
-            (Act::Cast { proposal, ballot: ballot.trim().into() }, execute)
-        }
-        GovCommand::Propose { motion, execute, .. } => (Act::Propose(motion.motion(chain)?), execute),
-        GovCommand::Vote { proposal, choice, execute } => {
-            (Act::Vote { proposal, approves: choice == Choice::Yes }, execute)
-        }
+        GovCommand::Propose {
+            motion,
+            script: Some(script),
+            option,
+            execute,
+        } => (
+            Act::ProposePoll {
+                motion: motion.motion(chain)?,
+                script,
+                options: option,
+            },
+            execute,
+        ),
+        GovCommand::Ballot {
+            proposal,
+            ballot,
+            execute,
+        } => (
+            Act::Cast {
+                proposal,
+                ballot: ballot.trim().into(),
+            },
+            execute,
+        ),
+        GovCommand::Propose {
+            motion, execute, ..
+        } => (Act::Propose(motion.motion(chain)?), execute),
+        GovCommand::Vote {
+            proposal,
+            choice,
+            execute,
+        } => (
+            Act::Vote {
+                proposal,
+                approves: choice == Choice::Yes,
+            },
+            execute,
+        ),
     };
     execute(context, chain, act.body(), &args).await
 }

@@ -75,7 +75,12 @@ pub(crate) enum GrowthCommand {
         #[arg(long, value_name = "WMALL", value_parser = parse_wmall)]
         amount: u64,
         /// Your own id for the payment. It counts once, so running the command again is safe.
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         reference: String,
         #[command(flatten)]
         execute: ExecuteArgs,
@@ -101,15 +106,32 @@ fn overview(found: &GrowthOverview) -> String {
     let terms = match found.campaign {
         None => "no campaign has been voted\n".into(),
         Some(campaign) => fields([
-            ("rate", format!("{}% of what the treasury keeps of a fee", trimmed(found.rate_bps.into(), 2))),
-            ("half-life", format!("{} days", campaign.half_life_ms as f32 / 86_400_000.0)),
+            (
+                "rate",
+                format!(
+                    "{}% of what the treasury keeps of a fee",
+                    trimmed(found.rate_bps.into(), 2)
+                ),
+            ),
+            (
+                "half-life",
+                format!("{} days", campaign.half_life_ms as f32 / 86_400_000.0),
+            ),
             ("price", price(found.price)),
         ]),
     };
     let row = |(name, fund): (&str, Fund)| {
-        [&[name.into()][..], &[fund.budget, fund.spent, fund.balance, fund.available()].map(wmall)].concat()
+        [
+            &[name.into()][..],
+            &[fund.budget, fund.spent, fund.balance, fund.available()].map(wmall),
+        ]
+        .concat()
     };
-    let rows = [("community", found.community), ("marketing", found.marketing)].map(row);
+    let rows = [
+        ("community", found.community),
+        ("marketing", found.marketing),
+    ]
+    .map(row);
     format!(
         "{terms}\n{}\n\nThe pools are shown in steps of 1% of their budgets.",
         table(&["pool", "budget", "spent", "balance", "available"], rows)
@@ -118,7 +140,12 @@ fn overview(found: &GrowthOverview) -> String {
 
 fn contributor(found: &Contributor) -> String {
     let head = fields([
-        ("invited by", found.referrer.map_or("nobody".into(), |referrer| referrer.address())),
+        (
+            "invited by",
+            found
+                .referrer
+                .map_or("nobody".into(), |referrer| referrer.address()),
+        ),
         ("has invited", found.invited.to_string()),
         ("claimable", format!("{} WMALL", wmall(found.claimable))),
     ]);
@@ -132,7 +159,10 @@ fn contributor(found: &Contributor) -> String {
             ]
         })
     });
-    format!("{head}\n{}", table(&["month", "line", "count", "amount"], rows))
+    format!(
+        "{head}\n{}",
+        table(&["month", "line", "count", "amount"], rows)
+    )
 }
 
 pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
@@ -140,13 +170,24 @@ pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
     let (act, args) = match command {
         GrowthCommand::Show => return context.format.print(&chain.growth().await?, overview),
         GrowthCommand::Account { account } => {
-            return context.format.print(&chain.contributor(id_of(account)?).await?, contributor);
+            return context
+                .format
+                .print(&chain.contributor(id_of(account)?).await?, contributor);
         }
         GrowthCommand::Invite { account, mailbox } => {
             let link = mailbox.required()?.invitation(&id_of(account)?);
-            return context.format.print(&Invitation { link }, |found| found.link.clone());
+            return context
+                .format
+                .print(&Invitation { link }, |found| found.link.clone());
         }
-        GrowthCommand::Start { community, marketing, price, rate, half_life, out } => {
+        GrowthCommand::Start {
+            community,
+            marketing,
+            price,
+            rate,
+            half_life,
+            out,
+        } => {
             let campaign = Campaign {
                 community,
                 marketing,
@@ -156,11 +197,29 @@ pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
             };
             return propose(context, chain, Act::Start(campaign).body(), &out).await;
         }
-        GrowthCommand::Accept { invitation, execute } => (Act::Accept { referrer: invitation }, execute),
+        GrowthCommand::Accept {
+            invitation,
+            execute,
+        } => (
+            Act::Accept {
+                referrer: invitation,
+            },
+            execute,
+        ),
         GrowthCommand::Claim(execute) => (Act::Claim, execute),
-        GrowthCommand::Fund { pool, amount, reference, execute } => {
-            (Act::Fund { pool, units: amount, reference }, execute)
-        }
+        GrowthCommand::Fund {
+            pool,
+            amount,
+            reference,
+            execute,
+        } => (
+            Act::Fund {
+                pool,
+                units: amount,
+                reference,
+            },
+            execute,
+        ),
         GrowthCommand::Reclaim { pool, execute } => (Act::Reclaim { pool }, execute),
     };
     execute(context, chain, act.body(), &args).await

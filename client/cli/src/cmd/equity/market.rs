@@ -29,7 +29,12 @@ pub(crate) struct OrderArgs {
     #[arg(long, value_name = "PERCENT", value_parser = parse_percent, requires = "broker")]
     commission: Option<u16>,
     /// Your own id for the order. It counts once, so running the command again is safe.
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "TEXT",
+        default_value = "",
+        hide_default_value = true
+    )]
     reference: String,
     #[command(flatten)]
     execute: ExecuteArgs,
@@ -44,7 +49,12 @@ pub(crate) struct TreasuryArgs {
     #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
     limit: Option<u64>,
     /// Your own id for the trade. It counts once, so running the command again is safe.
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "TEXT",
+        default_value = "",
+        hide_default_value = true
+    )]
     reference: String,
     #[command(flatten)]
     execute: ExecuteArgs,
@@ -56,7 +66,9 @@ pub(crate) enum MarketCommand {
     #[command(after_help = "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key")]
     Buy(OrderArgs),
     /// Place an order to sell for POINT. Its id is that of its hold.
-    #[command(after_help = "wmall market sell TEA --amount 500 --price 0.011 --valid-for 7d --key alice.key")]
+    #[command(
+        after_help = "wmall market sell TEA --amount 500 --price 0.011 --valid-for 7d --key alice.key"
+    )]
     Sell(OrderArgs),
     /// Cancel what is left of an order.
     #[command(after_help = "wmall market cancel 17 --key alice.key")]
@@ -93,7 +105,12 @@ pub(crate) enum MarketCommand {
         #[arg(long, required = true, num_args = 2, value_names = ["AMOUNT", "ASSET"], action = clap::ArgAction::Set)]
         take: Vec<String>,
         /// Your own id for the swap. It counts once, so running the command again is safe.
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         reference: String,
         #[command(flatten)]
         execute: ExecuteArgs,
@@ -130,41 +147,100 @@ pub(crate) enum MarketCommand {
 }
 
 async fn place(context: &Context, chain: &ChainClient, side: Side, args: OrderArgs) -> Outcome {
-    let OrderArgs { asset, amount, price, valid_for, broker, commission, reference, execute: args } = args;
+    let OrderArgs {
+        asset,
+        amount,
+        price,
+        valid_for,
+        broker,
+        commission,
+        reference,
+        execute: args,
+    } = args;
     let info = asset.info(chain).await?;
     let broker = super::shares::checked(chain, broker).await?.pop();
-    let commission = broker.zip(commission).map(|(broker, bps)| Commission { broker, bps });
-    let terms =
-        Terms { asset: info.id, side, units: parse_amount(&amount, info.asset.decimals)?, price, commission };
+    let commission = broker
+        .zip(commission)
+        .map(|(broker, bps)| Commission { broker, bps });
+    let terms = Terms {
+        asset: info.id,
+        side,
+        units: parse_amount(&amount, info.asset.decimals)?,
+        price,
+        commission,
+    };
     let valid_for_ms = valid_for.as_millis().try_into().unwrap_or(u64::MAX);
-    execute(context, chain, Act::Place { terms, valid_for_ms, reference }.body(), &args).await
+    execute(
+        context,
+        chain,
+        Act::Place {
+            terms,
+            valid_for_ms,
+            reference,
+        }
+        .body(),
+        &args,
+    )
+    .await
 }
 
 async fn trade(context: &Context, chain: &ChainClient, side: Side, args: TreasuryArgs) -> Outcome {
-    let TreasuryArgs { amount: units, limit, reference, execute: args } = args;
+    let TreasuryArgs {
+        amount: units,
+        limit,
+        reference,
+        execute: args,
+    } = args;
     let trade = Trade::Treasury(side);
     let limit = limit.unwrap_or(chain.price(trade, units).await?);
     execute(context, chain, trade.body(units, limit, reference), &args).await
 }
 
 async fn quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quantity> {
-    let info = words[1].parse::<AssetOf>().map_err(Failure::usage)?.info(chain).await?;
-    Ok(Quantity { asset: info.id, units: parse_amount(&words[0], info.asset.decimals)? })
+    let info = words[1]
+        .parse::<AssetOf>()
+        .map_err(Failure::usage)?
+        .info(chain)
+        .await?;
+    Ok(Quantity {
+        asset: info.id,
+        units: parse_amount(&words[0], info.asset.decimals)?,
+    })
 }
 
 fn describe(book: &Book, decimals: u8) -> String {
     let level = |side: &'static str| {
-        move |level: &Level| vec![side.into(), price(level.price), trimmed(level.units, decimals)]
+        move |level: &Level| {
+            vec![
+                side.into(),
+                price(level.price),
+                trimmed(level.units, decimals),
+            ]
+        }
     };
-    let levels = book.asks.iter().rev().map(level("sell")).chain(book.bids.iter().map(level("buy")));
+    let levels = book
+        .asks
+        .iter()
+        .rev()
+        .map(level("sell"))
+        .chain(book.bids.iter().map(level("buy")));
     let auction = |auction: &Auction| {
-        vec![time(auction.time_ms), price(auction.price), trimmed(auction.units, decimals)]
+        vec![
+            time(auction.time_ms),
+            price(auction.price),
+            trimmed(auction.units, decimals),
+        ]
     };
     format!(
         "{}\n\n{}\n\n{}",
         table(&["side", "price", "amount"], levels),
-        table(&["auction", "price", "amount"], book.auctions.iter().rev().take(10).map(auction)),
-        book.auction_ms.map(|at_ms| format!("the next auction is at {}", time(at_ms))).unwrap_or_default()
+        table(
+            &["auction", "price", "amount"],
+            book.auctions.iter().rev().take(10).map(auction)
+        ),
+        book.auction_ms
+            .map(|at_ms| format!("the next auction is at {}", time(at_ms)))
+            .unwrap_or_default()
     )
 }
 
@@ -174,47 +250,95 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
         MarketCommand::Sell(args) => place(context, chain, Side::Sell, args).await,
         MarketCommand::Subscribe(args) => trade(context, chain, Side::Buy, args).await,
         MarketCommand::Redeem(args) => trade(context, chain, Side::Sell, args).await,
-        MarketCommand::Cancel { order, execute: args } => {
-            execute(context, chain, Act::Cancel { order }.body(), &args).await
-        }
+        MarketCommand::Cancel {
+            order,
+            execute: args,
+        } => execute(context, chain, Act::Cancel { order }.body(), &args).await,
         MarketCommand::Orders { account } => {
             let orders = chain.orders(&id_of(account)?).await?;
             let labels = Labels::of(chain, orders.iter().map(|order| order.terms.asset)).await;
-            let row = |Order { id, terms, until_ms, .. }: &Order| {
+            let row = |Order {
+                           id,
+                           terms,
+                           until_ms,
+                           ..
+                       }: &Order| {
                 let left = labels.show(terms.asset, terms.units);
-                vec![id.to_string(), name_of(terms.side), left, price(terms.price), time(*until_ms)]
+                vec![
+                    id.to_string(),
+                    name_of(terms.side),
+                    left,
+                    price(terms.price),
+                    time(*until_ms),
+                ]
             };
-            context
-                .format
-                .print(&orders, |all| table(&["id", "side", "left", "price", "expires"], all.iter().map(row)))
+            context.format.print(&orders, |all| {
+                table(
+                    &["id", "side", "left", "price", "expires"],
+                    all.iter().map(row),
+                )
+            })
         }
         MarketCommand::Book { asset } => {
             let info = asset.info(chain).await?;
-            context.format.print(&chain.book(info.id).await?, |book| describe(book, info.asset.decimals))
+            context.format.print(&chain.book(info.id).await?, |book| {
+                describe(book, info.asset.decimals)
+            })
         }
         MarketCommand::Swap { execute: args, .. } if !args.is_draft() => {
             Err(Failure::usage("a swap needs the other party's signature")
                 .hint("add --draft FILE, and send them the file"))
         }
-        MarketCommand::Swap { with, give, take, reference, execute: args } => {
+        MarketCommand::Swap {
+            with,
+            give,
+            take,
+            reference,
+            execute: args,
+        } => {
             let give = quantity(chain, &give).await?;
             let take = quantity(chain, &take).await?;
-            let act = Act::Swap { with: with.checked(chain).await?, give, take, reference };
+            let act = Act::Swap {
+                with: with.checked(chain).await?,
+                give,
+                take,
+                reference,
+            };
             execute(context, chain, act.body(), &args).await
         }
         MarketCommand::Treasury => {
-            let quotes = [chain.treasury_quote(Side::Buy).await?, chain.treasury_quote(Side::Sell).await?];
+            let quotes = [
+                chain.treasury_quote(Side::Buy).await?,
+                chain.treasury_quote(Side::Sell).await?,
+            ];
             context.format.print(&quotes, |quotes| {
-                fields(["subscribe", "redeem"].into_iter().zip(quotes.map(|quote| match quote.price {
-                    Some(units) => {
-                        format!("at {} POINT; {} WMALL are left today", price(units), wmall(quote.left_today))
-                    }
-                    None => "no offer, or no trade for a day".into(),
-                })))
+                fields(["subscribe", "redeem"].into_iter().zip(quotes.map(
+                    |quote| match quote.price {
+                        Some(units) => {
+                            format!(
+                                "at {} POINT; {} WMALL are left today",
+                                price(units),
+                                wmall(quote.left_today)
+                            )
+                        }
+                        None => "no offer, or no trade for a day".into(),
+                    },
+                )))
             })
         }
-        MarketCommand::Offer { subscription_limit, redemption_limit, floor, ceiling, out } => {
-            let offer = Offer { subscription_limit, redemption_limit, floor, ceiling };
+        MarketCommand::Offer {
+            subscription_limit,
+            redemption_limit,
+            floor,
+            ceiling,
+            out,
+        } => {
+            let offer = Offer {
+                subscription_limit,
+                redemption_limit,
+                floor,
+                ceiling,
+            };
             propose(context, chain, Act::SetOffer(offer).body(), &out).await
         }
     }

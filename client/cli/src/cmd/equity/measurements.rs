@@ -41,8 +41,13 @@ pub(super) struct Measurements {
 impl Measurements {
     /// Adds a sample to a period, and forgets all periods before the preceding one.
     pub(super) fn add(&mut self, period: u32, sample: &Holdings) {
-        self.periods.retain(|number, _| number.saturating_add(1) >= period);
-        let counts = sample.disks.iter().map(|disk| (disk.key, disk.challenges)).collect();
+        self.periods
+            .retain(|number, _| number.saturating_add(1) >= period);
+        let counts = sample
+            .disks
+            .iter()
+            .map(|disk| (disk.key, disk.challenges))
+            .collect();
         let before = self.counts.replace((sample.tally, counts));
         let sums = self.periods.entry(period).or_default();
         sums.samples += 1;
@@ -50,16 +55,24 @@ impl Measurements {
             // The first sample has counts from before the measurement. A new leader starts at 0.
             let (passed, failed) = match &before {
                 None => disk.challenges,
-                Some((tally, counts)) => {
-                    counts.get(&disk.key).copied().filter(|_| *tally == sample.tally).unwrap_or_default()
-                }
+                Some((tally, counts)) => counts
+                    .get(&disk.key)
+                    .copied()
+                    .filter(|_| *tally == sample.tally)
+                    .unwrap_or_default(),
             };
-            let own = sums
-                .disks
-                .entry(disk.key)
-                .or_insert_with(|| DiskSums { node: disk.node.to_string(), ..DiskSums::default() });
-            (own.samples, own.available) = (own.samples + 1, own.available + u64::from(disk.is_available));
-            own.bytes.iter_mut().zip(disk.bytes).for_each(|(sum, bytes)| *sum += u128::from(bytes));
+            let own = sums.disks.entry(disk.key).or_insert_with(|| DiskSums {
+                node: disk.node.to_string(),
+                ..DiskSums::default()
+            });
+            (own.samples, own.available) = (
+                own.samples + 1,
+                own.available + u64::from(disk.is_available),
+            );
+            own.bytes
+                .iter_mut()
+                .zip(disk.bytes)
+                .for_each(|(sum, bytes)| *sum += u128::from(bytes));
             own.challenges.0 += disk.challenges.0.saturating_sub(passed);
             own.challenges.1 += disk.challenges.1.saturating_sub(failed);
             own.was_quarantined |= disk.is_quarantined;
@@ -71,13 +84,22 @@ impl Measurements {
     pub(super) fn figures(&self, period: u32) -> Option<Vec<(NodeFigures, Vec<DiskKey>)>> {
         let sums = self.periods.get(&period)?;
         let mut nodes = BTreeMap::<_, Vec<_>>::new();
-        sums.disks.iter().for_each(|disk| nodes.entry(&disk.1.node).or_default().push(disk));
+        sums.disks
+            .iter()
+            .for_each(|disk| nodes.entry(&disk.1.node).or_default().push(disk));
         let figures = |(node, disks): (&String, Vec<(&DiskKey, &DiskSums)>)| {
-            let trusted = || disks.iter().map(|(_, disk)| *disk).filter(|disk| !disk.was_quarantined);
+            let trusted = || {
+                disks
+                    .iter()
+                    .map(|(_, disk)| *disk)
+                    .filter(|disk| !disk.was_quarantined)
+            };
             let sum = |of: fn(&DiskSums) -> u64| trusted().map(of).sum::<u64>();
             let [unprotected_bytes, single_bytes, double_bytes] = [0, 1, 2].map(|class| {
-                let total: u128 =
-                    trusted().filter(|disk| disk.challenges.0 > 0).map(|disk| disk.bytes[class]).sum();
+                let total: u128 = trusted()
+                    .filter(|disk| disk.challenges.0 > 0)
+                    .map(|disk| disk.bytes[class])
+                    .sum();
                 u64::try_from(total / u128::from(sums.samples)).unwrap_or(u64::MAX)
             });
             let figures = NodeFigures {
@@ -88,7 +110,8 @@ impl Measurements {
                 double_bytes,
                 passed: sum(|disk| disk.challenges.0).try_into().unwrap_or(u32::MAX),
                 failed: sum(|disk| disk.challenges.1).try_into().unwrap_or(u32::MAX),
-                availability_bps: (sum(|disk| disk.available) * BPS / sum(|disk| disk.samples).max(1)) as u16,
+                availability_bps: (sum(|disk| disk.available) * BPS
+                    / sum(|disk| disk.samples).max(1)) as u16,
             };
             (figures, disks.iter().map(|(key, _)| **key).collect())
         };
@@ -105,7 +128,8 @@ mod tests {
     #[test]
     fn only_verified_bytes_count_across_a_change_of_leader() {
         let mut all = Measurements::default();
-        for (step, (tally, passed)) in [(1, 100), (1, 103), (2, 2), (2, 4)].into_iter().enumerate() {
+        for (step, (tally, passed)) in [(1, 100), (1, 103), (2, 2), (2, 4)].into_iter().enumerate()
+        {
             // Disk 1 is quarantined once, disk 2 is never challenged, and disk 0 is down once.
             let disk = |key: u8| DiskHolding {
                 node: "n".parse().unwrap(),
@@ -115,11 +139,22 @@ mod tests {
                 is_quarantined: (key, step) == (1, 2),
                 challenges: (if key == 2 { 0 } else { passed }, 0),
             };
-            all.add(7, &Holdings { tally, disks: (0..3).map(disk).collect() });
+            all.add(
+                7,
+                &Holdings {
+                    tally,
+                    disks: (0..3).map(disk).collect(),
+                },
+            );
         }
         let (figures, disks) = all.figures(7).unwrap().remove(0);
         assert_eq!(
-            (figures.double_bytes, figures.passed, figures.availability_bps, disks.len()),
+            (
+                figures.double_bytes,
+                figures.passed,
+                figures.availability_bps,
+                disks.len()
+            ),
             (250, 7, 8750, 3)
         );
         all.add(9, &Holdings::default());

@@ -47,24 +47,46 @@ pub(crate) struct Shown {
 
 impl MotionArgs {
     pub(super) fn motion(self, chain: &ChainClient) -> Outcome<Motion> {
-        let decisions =
-            self.decisions.iter().map(|file| read_draft(chain, file).map(|draft| draft.unsigned.body));
-        match Motion::new(&self.title, &self.text, decisions.collect::<Result<_, _>>()?) {
-            Ok(motion) if self.seats => Ok(Motion { electorate: Electorate::Seats, ..motion }),
+        let decisions = self
+            .decisions
+            .iter()
+            .map(|file| read_draft(chain, file).map(|draft| draft.unsigned.body));
+        match Motion::new(
+            &self.title,
+            &self.text,
+            decisions.collect::<Result<_, _>>()?,
+        ) {
+            Ok(motion) if self.seats => Ok(Motion {
+                electorate: Electorate::Seats,
+                ..motion
+            }),
             Ok(motion) => Ok(motion),
-            Err(why @ InvalidMotion::NotProposable(index)) => {
-                Err(Failure::usage(format!("{}: {why}", self.decisions[index].display()))
-                    .hint("docs/guides/association.md lists what can be; validators change only by election"))
-            }
+            Err(why @ InvalidMotion::NotProposable(index)) => Err(Failure::usage(format!(
+                "{}: {why}",
+                self.decisions[index].display()
+            ))
+            .hint(
+                "docs/guides/association.md lists what can be; validators change only by election",
+            )),
             Err(why) => Err(Failure::usage(why).hint("make two proposals")),
         }
     }
 }
 
 fn votes(proposal: &Proposal, poll: Option<&Poll>) -> String {
-    let Proposal { yes, no, needed, .. } = proposal;
-    if let Some(Poll { script, ballots, turnout, .. }) = poll {
-        return format!("{ballots} ballots of weight {turnout} for script {script}, quorum {needed}");
+    let Proposal {
+        yes, no, needed, ..
+    } = proposal;
+    if let Some(Poll {
+        script,
+        ballots,
+        turnout,
+        ..
+    }) = poll
+    {
+        return format!(
+            "{ballots} ballots of weight {turnout} for script {script}, quorum {needed}"
+        );
     }
     match proposal.motion.electorate {
         Electorate::Seats => format!("{yes} seats for, {no} against, {needed} needed"),
@@ -96,7 +118,10 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             title,
         ]
     };
-    let listing = Listing::new(context.format, &["id", "stage", "vote ends", "votes", "title"]);
+    let listing = Listing::new(
+        context.format,
+        &["id", "stage", "vote ends", "votes", "title"],
+    );
     listing.by_id(fetch, |one| one.id, row).await
 }
 
@@ -106,20 +131,50 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
     for body in proposal.motion.measures.iter().map(Measure::body) {
         let (module, action) = decode_act(&body).unzip();
         let unsigned = Unsigned::new(&chain.genesis().id(), council(), 0, 0, body);
-        let (_, summary) = examine(chain, &Transaction { unsigned, signatures: Vec::new() }).await?;
+        let (_, summary) = examine(
+            chain,
+            &Transaction {
+                unsigned,
+                signatures: Vec::new(),
+            },
+        )
+        .await?;
         actions.push(json!({ "module": module, "action": action, "summary": summary }));
     }
-    let failure = chain.proposal_failure(id).await?.map(wmall_chain_runtime::explain);
+    let failure = chain
+        .proposal_failure(id)
+        .await?
+        .map(wmall_chain_runtime::explain);
     let poll = chain.poll(id).await?;
     context.format.print(
-        &Shown { actions, proposal, failure, poll },
-        |Shown { proposal, actions, failure, poll }| {
-            let options = poll.iter().flat_map(|poll| (1..).zip(&poll.options)).map(|(number, text)| {
-                (
-                    "option",
-                    format!("{number}{}: {text}", if number == 1 { " (passes the proposal)" } else { "" }),
-                )
-            });
+        &Shown {
+            actions,
+            proposal,
+            failure,
+            poll,
+        },
+        |Shown {
+             proposal,
+             actions,
+             failure,
+             poll,
+         }| {
+            let options =
+                poll.iter()
+                    .flat_map(|poll| (1..).zip(&poll.options))
+                    .map(|(number, text)| {
+                        (
+                            "option",
+                            format!(
+                                "{number}{}: {text}",
+                                if number == 1 {
+                                    " (passes the proposal)"
+                                } else {
+                                    ""
+                                }
+                            ),
+                        )
+                    });
             let winner = poll
                 .as_ref()
                 .and_then(|poll| poll.winner)
@@ -139,8 +194,8 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
                 ("vote ends", time(proposal.until_ms)),
                 ("due", time(proposal.due_ms)),
             ];
-            let measures =
-                Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str())).join("\n\n");
+            let measures = Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str()))
+                .join("\n\n");
             let text = Vec::from_iter(proposal.motion.text.lines().map(printable)).join("\n");
             format!(
                 "{}\n{measures}\n\n{text}",

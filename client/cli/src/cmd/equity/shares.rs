@@ -1,6 +1,8 @@
 //! `wmall equity`: creates and lists WMALL, shows and claims what it earns, and drafts the treasury's decisions.
 
-use wmall_chain_runtime::equity::{Act, Beneficiaries, Committee, Grant, LAST_MONTH, Overview, months_after};
+use wmall_chain_runtime::equity::{
+    Act, Beneficiaries, Committee, Grant, LAST_MONTH, Overview, months_after,
+};
 use wmall_chain_runtime::rewards::{self, Attestors, Budget};
 
 use super::units::wmall;
@@ -167,23 +169,58 @@ fn majority(count: usize) -> u8 {
 
 impl From<CommitteeArgs> for Committee {
     fn from(args: CommitteeArgs) -> Self {
-        let keys = Vec::from_iter(std::collections::BTreeSet::from_iter(args.keys.iter().map(|key| key.0)));
-        Self { threshold: args.threshold.unwrap_or(majority(keys.len())), keys }
+        let keys = Vec::from_iter(std::collections::BTreeSet::from_iter(
+            args.keys.iter().map(|key| key.0),
+        ));
+        Self {
+            threshold: args.threshold.unwrap_or(majority(keys.len())),
+            keys,
+        }
     }
 }
 
-fn describe(Shown { equity, next_release_ms, rewards }: &Shown) -> String {
+fn describe(
+    Shown {
+        equity,
+        next_release_ms,
+        rewards,
+    }: &Shown,
+) -> String {
     let income = equity.income;
     let budget = rewards.budget;
     let head = fields([
-        ("supply", format!("{} WMALL, of which {} earn", wmall(equity.supply), wmall(equity.earning))),
+        (
+            "supply",
+            format!(
+                "{} WMALL, of which {} earn",
+                wmall(equity.supply),
+                wmall(equity.earning)
+            ),
+        ),
         ("listed", equity.listed_ms.map_or("not yet".into(), time)),
-        ("release", next_release_ms.map_or("none is scheduled".into(), time)),
-        ("income", format!("{} POINT since the last split", point(equity.unsplit))),
-        ("dividends", format!("{} POINT so far, {} claimed", point(income.dividends), point(income.claimed))),
+        (
+            "release",
+            next_release_ms.map_or("none is scheduled".into(), time),
+        ),
+        (
+            "income",
+            format!("{} POINT since the last split", point(equity.unsplit)),
+        ),
+        (
+            "dividends",
+            format!(
+                "{} POINT so far, {} claimed",
+                point(income.dividends),
+                point(income.claimed)
+            ),
+        ),
         (
             "buyback",
-            format!("{} POINT so far, {} unspent", point(income.buyback), point(equity.buyback_funds)),
+            format!(
+                "{} POINT so far, {} unspent",
+                point(income.buyback),
+                point(equity.buyback_funds)
+            ),
         ),
         (
             "treasury",
@@ -196,7 +233,11 @@ fn describe(Shown { equity, next_release_ms, rewards }: &Shown) -> String {
         ),
         (
             "budgets",
-            format!("{} POINT for trade, {} for storage", point(budget.trade), point(budget.storage)),
+            format!(
+                "{} POINT for trade, {} for storage",
+                point(budget.trade),
+                point(budget.storage)
+            ),
         ),
     ]);
     let grant = |grant: &Grant| {
@@ -208,12 +249,27 @@ fn describe(Shown { equity, next_release_ms, rewards }: &Shown) -> String {
         ]
     };
     let attestor = |account: &AccountId| {
-        vec![account.address(), if rewards.reported.contains(account) { "yes" } else { "no" }.into()]
+        vec![
+            account.address(),
+            if rewards.reported.contains(account) {
+                "yes"
+            } else {
+                "no"
+            }
+            .into(),
+        ]
     };
     let attestors = &rewards.attestors.accounts;
-    let attestors = (!attestors.is_empty())
-        .then(|| table(&["attestor", "reported on the last period"], attestors.iter().map(attestor)));
-    let grants = table(&["allocation", "total", "released", "account"], equity.grants.iter().map(grant));
+    let attestors = (!attestors.is_empty()).then(|| {
+        table(
+            &["attestor", "reported on the last period"],
+            attestors.iter().map(attestor),
+        )
+    });
+    let grants = table(
+        &["allocation", "total", "released", "account"],
+        equity.grants.iter().map(grant),
+    );
     format!("{head}\n{grants}\n\n{}", attestors.unwrap_or_default())
 }
 
@@ -221,20 +277,32 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
     let equity = chain.equity().await?;
     let now_ms = wmall_runtime::clock::now_ms();
     let next = |listed_ms| {
-        (3..=LAST_MONTH).step_by(3).map(|month| months_after(listed_ms, month)).find(|at| *at > now_ms)
+        (3..=LAST_MONTH)
+            .step_by(3)
+            .map(|month| months_after(listed_ms, month))
+            .find(|at| *at > now_ms)
     };
-    let shown =
-        Shown { next_release_ms: equity.listed_ms.and_then(next), equity, rewards: chain.rewards().await? };
+    let shown = Shown {
+        next_release_ms: equity.listed_ms.and_then(next),
+        equity,
+        rewards: chain.rewards().await?,
+    };
     context.format.print(&shown, describe)
 }
 
 async fn earnings(context: &Context, chain: &ChainClient, account: &AccountId) -> Outcome {
     let dividends = chain.dividends(account).await?;
     let earnings = chain.earnings(account).await?;
-    let shown = Claimable { dividends, rewards: earnings.claimable, community: earnings.community };
+    let shown = Claimable {
+        dividends,
+        rewards: earnings.claimable,
+        community: earnings.community,
+    };
     context.format.print(&shown, |shown| {
         let amounts = [("dividends", shown.dividends), ("rewards", shown.rewards)];
-        let community = shown.community.map(|account| ("community", account.address()));
+        let community = shown
+            .community
+            .map(|account| ("community", account.address()));
         fields(
             amounts
                 .map(|(name, units)| (name, format!("{} POINT", point(units))))
@@ -254,16 +322,39 @@ pub(super) async fn checked(
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityCommand) -> Outcome {
     let (decision, out) = match command {
         EquityCommand::Show => return show(context, chain).await,
-        EquityCommand::Earnings { account } => return earnings(context, chain, &id_of(account)?).await,
-        EquityCommand::Claim { rewards, execute: args } => {
-            let body = if rewards { rewards::Act::Claim.body() } else { Act::Claim.body() };
+        EquityCommand::Earnings { account } => {
+            return earnings(context, chain, &id_of(account)?).await;
+        }
+        EquityCommand::Claim {
+            rewards,
+            execute: args,
+        } => {
+            let body = if rewards {
+                rewards::Act::Claim.body()
+            } else {
+                Act::Claim.body()
+            };
             return execute(context, chain, body, &args).await;
         }
-        EquityCommand::Community { account, execute: args } => {
+        EquityCommand::Community {
+            account,
+            execute: args,
+        } => {
             let community = checked(chain, account).await?.pop();
-            return execute(context, chain, rewards::Act::Join { community }.body(), &args).await;
+            return execute(
+                context,
+                chain,
+                rewards::Act::Join { community }.body(),
+                &args,
+            )
+            .await;
         }
-        EquityCommand::Create { symbol, to, committee, out } => {
+        EquityCommand::Create {
+            symbol,
+            to,
+            committee,
+            out,
+        } => {
             let beneficiaries = Box::new(Beneficiaries {
                 financing: to.financing.checked(chain).await?,
                 community: to.community.checked(chain).await?,
@@ -272,22 +363,51 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
                 marketing: to.marketing.checked(chain).await?,
                 team: to.team.checked(chain).await?,
             });
-            (Act::Create { symbol, beneficiaries, committee: committee.into() }.body(), out)
-        }
-        EquityCommand::List { out } => (Act::List.body(), out),
-        EquityCommand::Spend { to, amount, asset, out } => {
-            let to = to.checked(chain).await?;
-            let info = asset.info(chain).await?;
             (
-                Act::Spend { asset: info.id, to, units: parse_amount(&amount, info.asset.decimals)? }.body(),
+                Act::Create {
+                    symbol,
+                    beneficiaries,
+                    committee: committee.into(),
+                }
+                .body(),
                 out,
             )
         }
-        EquityCommand::Committee { committee, out } => (Act::SetCommittee(committee.into()).body(), out),
-        EquityCommand::Budget { trade, storage, out } => {
-            (rewards::Act::SetBudget(Budget { trade, storage }).body(), out)
+        EquityCommand::List { out } => (Act::List.body(), out),
+        EquityCommand::Spend {
+            to,
+            amount,
+            asset,
+            out,
+        } => {
+            let to = to.checked(chain).await?;
+            let info = asset.info(chain).await?;
+            (
+                Act::Spend {
+                    asset: info.id,
+                    to,
+                    units: parse_amount(&amount, info.asset.decimals)?,
+                }
+                .body(),
+                out,
+            )
         }
-        EquityCommand::Attestors { accounts, threshold, out } => {
+        EquityCommand::Committee { committee, out } => {
+            (Act::SetCommittee(committee.into()).body(), out)
+        }
+        EquityCommand::Budget {
+            trade,
+            storage,
+            out,
+        } => (
+            rewards::Act::SetBudget(Budget { trade, storage }).body(),
+            out,
+        ),
+        EquityCommand::Attestors {
+            accounts,
+            threshold,
+            out,
+        } => {
             let threshold = threshold.unwrap_or(majority(accounts.len()));
             (
                 rewards::Act::SetAttestors(Attestors {

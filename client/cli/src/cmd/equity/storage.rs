@@ -62,7 +62,11 @@ pub(crate) struct NodePeriod {
     result: NodeReward,
 }
 
-fn registrations(chain: &ChainClient, account: AccountId, file: &Path) -> Outcome<Vec<Registration>> {
+fn registrations(
+    chain: &ChainClient,
+    account: AccountId,
+    file: &Path,
+) -> Outcome<Vec<Registration>> {
     let config = Config::load(file)?;
     let signed_ms = now_ms();
     let message = Registration::message(&chain.genesis().id(), &account, signed_ms);
@@ -72,7 +76,12 @@ fn registrations(chain: &ChainClient, account: AccountId, file: &Path) -> Outcom
             .key;
         let disk = key.verification_key().into();
         let signature = key.sign(&message).to_bytes();
-        Ok(Registration { disk, account, signed_ms, signature })
+        Ok(Registration {
+            disk,
+            account,
+            signed_ms,
+            signature,
+        })
     };
     config.raw.disks.iter().map(sign).collect()
 }
@@ -82,7 +91,10 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
     let mut all = Vec::new();
     for period in &overview.periods {
         let nodes = chain.node_rewards(period.number).await?.into_iter();
-        let nodes = nodes.filter(|node| name.as_ref().is_none_or(|name| name.as_str() == node.figures.node));
+        let nodes = nodes.filter(|node| {
+            name.as_ref()
+                .is_none_or(|name| name.as_str() == node.figures.node)
+        });
         all.extend(nodes.map(|result| NodePeriod {
             period: period.number,
             until_ms: period.until_ms,
@@ -94,20 +106,38 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
             "note: a node is listed once attestors have reported on it, and the next period has ended; `wmall status` has the nodes' names",
         );
     }
-    let row =
-        |NodePeriod { period, until_ms, result: NodeReward { figures, account, reward } }: &NodePeriod| {
-            vec![
-                format!("{period}, to {}", time(*until_ms)),
-                printable(&figures.node),
-                [figures.unprotected_bytes, figures.single_bytes, figures.double_bytes]
-                    .map(bytes)
-                    .join(" / "),
-                format!("{} of {}", figures.passed, u64::from(figures.passed) + u64::from(figures.failed)),
-                format!("{}%", trimmed(figures.availability_bps.into(), 2)),
-                point(*reward),
-                account.map_or("none; see `node payout`".into(), |account| account.address()),
+    let row = |NodePeriod {
+                   period,
+                   until_ms,
+                   result:
+                       NodeReward {
+                           figures,
+                           account,
+                           reward,
+                       },
+               }: &NodePeriod| {
+        vec![
+            format!("{period}, to {}", time(*until_ms)),
+            printable(&figures.node),
+            [
+                figures.unprotected_bytes,
+                figures.single_bytes,
+                figures.double_bytes,
             ]
-        };
+            .map(bytes)
+            .join(" / "),
+            format!(
+                "{} of {}",
+                figures.passed,
+                u64::from(figures.passed) + u64::from(figures.failed)
+            ),
+            format!("{}%", trimmed(figures.availability_bps.into(), 2)),
+            point(*reward),
+            account.map_or("none; see `node payout`".into(), |account| {
+                account.address()
+            }),
+        ]
+    };
     let columns = [
         "period",
         "node",
@@ -117,7 +147,9 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
         "POINT",
         "account",
     ];
-    context.format.print(&all, |all| table(&columns, all.iter().map(row)))
+    context
+        .format
+        .print(&all, |all| table(&columns, all.iter().map(row)))
 }
 
 struct Attestor<'a> {
@@ -138,7 +170,10 @@ impl Attestor<'_> {
     }
 
     fn save(&self) -> Outcome {
-        replace(&self.state, &[self.head(), encode(&self.measurements)].concat())
+        replace(
+            &self.state,
+            &[self.head(), encode(&self.measurements)].concat(),
+        )
     }
 
     /// Reports on the period that ended last, unless that has been done.
@@ -147,14 +182,21 @@ impl Attestor<'_> {
         let own = self.key.account();
         self.period = overview.periods.first().map(|open| open.number);
         if let Some(open) = overview.periods.first() {
-            self.every =
-                self.every.min(Duration::from_millis(open.until_ms.saturating_sub(open.from_ms) / 10));
+            self.every = self.every.min(Duration::from_millis(
+                open.until_ms.saturating_sub(open.from_ms) / 10,
+            ));
         }
         if !overview.attestors.accounts.contains(&own) {
-            return Err(Failure::usage(format!("{} is not an attestor", own.address())));
+            return Err(Failure::usage(format!(
+                "{} is not an attestor",
+                own.address()
+            )));
         }
         let period = self.period.unwrap_or(0).saturating_sub(1);
-        let Some(all) = self.measurements.figures(period).filter(|_| !overview.reported.contains(&own))
+        let Some(all) = self
+            .measurements
+            .figures(period)
+            .filter(|_| !overview.reported.contains(&own))
         else {
             return Ok(());
         };
@@ -162,7 +204,11 @@ impl Attestor<'_> {
         for (mut figures, disks) in all {
             let mut is_registered = false;
             for disk in disks {
-                is_registered = !self.chain.query("rewards", json!({ "payout": Hex(disk) })).await?.is_null();
+                is_registered = !self
+                    .chain
+                    .query("rewards", json!({ "payout": Hex(disk) }))
+                    .await?
+                    .is_null();
                 if is_registered {
                     figures.disk = disk;
                     break;
@@ -171,22 +217,34 @@ impl Attestor<'_> {
             nodes.push((is_registered, figures));
         }
         nodes.sort_by_key(|(is_registered, _)| !is_registered);
-        let mut nodes = Vec::from_iter(nodes.into_iter().take(MAX_NODES).map(|(_, figures)| figures));
+        let mut nodes = Vec::from_iter(
+            nodes
+                .into_iter()
+                .take(MAX_NODES)
+                .map(|(_, figures)| figures),
+        );
         nodes.sort_by(|one, other| one.node.cmp(&other.node));
-        self.chain.planner(&self.key).run(Act::Report { period, nodes }.body()).await?;
+        self.chain
+            .planner(&self.key)
+            .run(Act::Report { period, nodes }.body())
+            .await?;
         self.context.confirm(format!("reported on period {period}"));
         Ok(())
     }
 
     async fn sample(&mut self, store: &Client) -> Outcome {
-        let Some(period) = self.period else { return Ok(()) };
+        let Some(period) = self.period else {
+            return Ok(());
+        };
         self.measurements.add(period, &store.holdings().await?);
         self.save()
     }
 
     async fn run(mut self) -> Outcome {
         if self.state.exists() {
-            let stored = read(&self.state)?.strip_prefix(&self.head()[..]).and_then(|rest| decode(rest).ok());
+            let stored = read(&self.state)?
+                .strip_prefix(&self.head()[..])
+                .and_then(|rest| decode(rest).ok());
             self.measurements = stored.ok_or_else(|| {
                 Failure::usage(format!("{} is not an attestor's state for this chain", self.state.display()))
                     .hint("choose a new file for --state; the report then covers only the rest of the period")
@@ -196,9 +254,10 @@ impl Attestor<'_> {
         let store = self.context.connect().await?;
         store.holdings().await?;
         loop {
-            for (what, done) in
-                [("report", self.report().await), ("sample the store", self.sample(&store).await)]
-            {
+            for (what, done) in [
+                ("report", self.report().await),
+                ("sample the store", self.sample(&store).await),
+            ] {
                 if let Err(failure) = done {
                     tracing::warn!(why = failure.reason(), "cannot {what}; trying again");
                 }
@@ -210,7 +269,11 @@ impl Attestor<'_> {
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardCommand) -> Outcome {
     match command {
-        RewardCommand::Payout { account, node_config, execute: args } => {
+        RewardCommand::Payout {
+            account,
+            node_config,
+            execute: args,
+        } => {
             let all = registrations(chain, account.checked(chain).await?, &node_config)?;
             execute(context, chain, Act::Register(all).body(), &args).await
         }
@@ -218,7 +281,17 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardC
         RewardCommand::Attest { sign, state, every } => {
             let key = load(&sign.key)?;
             let measurements = Measurements::default();
-            Attestor { context, chain, key, state, measurements, period: None, every }.run().await
+            Attestor {
+                context,
+                chain,
+                key,
+                state,
+                measurements,
+                period: None,
+                every,
+            }
+            .run()
+            .await
         }
     }
 }

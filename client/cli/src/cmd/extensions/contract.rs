@@ -139,9 +139,17 @@ impl CallArgs {
         let mut funds = None;
         if let Some(amount) = &self.pay {
             let info = self.asset.info(chain).await?;
-            funds = Some(Funds { asset: info.id, units: parse_amount(amount, info.asset.decimals)? });
+            funds = Some(Funds {
+                asset: info.id,
+                units: parse_amount(amount, info.asset.decimals)?,
+            });
         }
-        Ok(Call { contract: self.contract, method: self.method, arguments: self.arguments, funds })
+        Ok(Call {
+            contract: self.contract,
+            method: self.method,
+            arguments: self.arguments,
+            funds,
+        })
     }
 }
 
@@ -156,23 +164,37 @@ async fn show(
     let mut balance = None;
     if let Some(asset) = asset {
         let info = asset.info(chain).await?;
-        let units: String =
-            chain.query_as("contracts", json!({ "balance": { "contract": id, "asset": info.id } })).await?;
+        let units: String = chain
+            .query_as(
+                "contracts",
+                json!({ "balance": { "contract": id, "asset": info.id } }),
+            )
+            .await?;
         let labels = Labels::of(chain, [info.id]).await;
         balance = units.parse().ok().map(|units| labels.show(info.id, units));
     }
     if let Some(file) = save {
         if file.exists() {
-            return Err(
-                Failure::usage(format!("{} exists", file.display())).hint("choose another file for -O")
-            );
+            return Err(Failure::usage(format!("{} exists", file.display()))
+                .hint("choose another file for -O"));
         }
         let code = chain.table_entry(&CODE, &contract.code).await?;
-        replace(&file, &code.ok_or(ChainError::NotFound("no validator has the code yet".into()))?)?;
+        replace(
+            &file,
+            &code.ok_or(ChainError::NotFound("no validator has the code yet".into()))?,
+        )?;
     }
     context.format.print(
-        &ShownContract { contract, balance, address: account_of(id).address() },
-        |ShownContract { contract, address, balance }| {
+        &ShownContract {
+            contract,
+            balance,
+            address: account_of(id).address(),
+        },
+        |ShownContract {
+             contract,
+             address,
+             balance,
+         }| {
             let all = [
                 ("name", contract.name.clone()),
                 ("state", contract.state().into()),
@@ -181,7 +203,10 @@ async fn show(
                 ("code", Hex(contract.code).to_string()),
                 ("methods", contract.methods.join(", ")),
             ];
-            fields(all.into_iter().chain(balance.clone().map(|amount| ("balance", amount))))
+            fields(
+                all.into_iter()
+                    .chain(balance.clone().map(|amount| ("balance", amount))),
+            )
         },
     )
 }
@@ -191,12 +216,15 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
     let mut listing = Listing::new(context.format, &["key", "value"]);
     let row = |slot: &Slot| vec![printable(&slot.key), printable(&slot.value)];
     if let Some(key) = key {
-        let value = chain.contract_value(id, &key).await.map_err(|error| match error {
-            ChainError::Refused(_) => {
-                ChainError::NotFound("the contract has no such key, or this token may not read it".into())
-            }
-            error => error,
-        });
+        let value = chain
+            .contract_value(id, &key)
+            .await
+            .map_err(|error| match error {
+                ChainError::Refused(_) => ChainError::NotFound(
+                    "the contract has no such key, or this token may not read it".into(),
+                ),
+                error => error,
+            });
         listing.page(
             &[Slot {
                 key,
@@ -210,7 +238,9 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
     loop {
         let query = json!({ "slots": { "contract": id, "owner": owner, "after": after } });
         let page: Vec<Slot> = chain.query_as("contracts", query).await?;
-        let Some(last) = page.last() else { return listing.end() };
+        let Some(last) = page.last() else {
+            return listing.end();
+        };
         after = Some(last.key.clone());
         listing.page(&page, row)?;
     }
@@ -218,52 +248,113 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
 
 pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome {
     match command {
-        ContractCommand::New { directory, example } => project::create(context, &directory, example),
+        ContractCommand::New { directory, example } => {
+            project::create(context, &directory, example)
+        }
         ContractCommand::Test { path, code } => scenario::run(context, path, code),
-        ContractCommand::Deploy { file, arguments, name, execute: args } => {
-            let act = Act::Deploy { name: name.trim().into(), code: read_code(&file)?, arguments };
+        ContractCommand::Deploy {
+            file,
+            arguments,
+            name,
+            execute: args,
+        } => {
+            let act = Act::Deploy {
+                name: name.trim().into(),
+                code: read_code(&file)?,
+                arguments,
+            };
             execute(context, &context.chain()?, act.body(), &args).await
         }
-        ContractCommand::Call { call, limit, reference, execute: args } => {
+        ContractCommand::Call {
+            call,
+            limit,
+            reference,
+            execute: args,
+        } => {
             let chain = &context.chain()?;
             let call = call.call(chain).await?;
             let reference = reference.unwrap_or_default();
             let body = match limit {
-                Some(limit) => Act::Call { call, limit, reference }.body(),
-                None => chain.contract_call(call, args.key()?.account(), reference).await?,
+                Some(limit) => Act::Call {
+                    call,
+                    limit,
+                    reference,
+                }
+                .body(),
+                None => {
+                    chain
+                        .contract_call(call, args.key()?.account(), reference)
+                        .await?
+                }
             };
             execute(context, chain, body, &args).await
         }
         ContractCommand::Query { call, caller } => {
             let chain = &context.chain()?;
-            let trial = chain.try_contract(&call.call(chain).await?, caller.map(id_of).transpose()?).await?;
-            context.format.print(&trial, |trial| printable(&trial.output))
+            let trial = chain
+                .try_contract(&call.call(chain).await?, caller.map(id_of).transpose()?)
+                .await?;
+            context
+                .format
+                .print(&trial, |trial| printable(&trial.output))
         }
-        ContractCommand::Show { contract, asset, save } => {
-            show(context, &context.chain()?, contract, asset, save).await
+        ContractCommand::Show {
+            contract,
+            asset,
+            save,
+        } => show(context, &context.chain()?, contract, asset, save).await,
+        ContractCommand::State { contract, name } => {
+            state(context, &context.chain()?, contract, name).await
         }
-        ContractCommand::State { contract, name } => state(context, &context.chain()?, contract, name).await,
         ContractCommand::Ls => {
             let chain = context.chain()?;
             let fetch = async |from| {
-                Ok(chain.query_as("contracts", json!({ "contracts": { "from": from } })).await?)
+                Ok(chain
+                    .query_as("contracts", json!({ "contracts": { "from": from } }))
+                    .await?)
             };
             let row = |one: &Contract| {
-                vec![one.id.to_string(), printable(&one.name), one.state().into(), one.owner.address()]
+                vec![
+                    one.id.to_string(),
+                    printable(&one.name),
+                    one.state().into(),
+                    one.owner.address(),
+                ]
             };
             Listing::new(context.format, &["id", "name", "state", "owner"])
                 .by_id(fetch, |one: &Contract| one.id.into(), row)
                 .await
         }
-        ContractCommand::Disable(DecisionArgs { contract, undo, out }) => {
-            propose(context, &context.chain()?, Act::SetEnabled { contract, is_enabled: undo }.body(), &out)
-                .await
-        }
-        ContractCommand::Approve(DecisionArgs { contract, undo, out }) => {
+        ContractCommand::Disable(DecisionArgs {
+            contract,
+            undo,
+            out,
+        }) => {
             propose(
                 context,
                 &context.chain()?,
-                Act::SetApproved { contract, is_approved: !undo }.body(),
+                Act::SetEnabled {
+                    contract,
+                    is_enabled: undo,
+                }
+                .body(),
+                &out,
+            )
+            .await
+        }
+        ContractCommand::Approve(DecisionArgs {
+            contract,
+            undo,
+            out,
+        }) => {
+            propose(
+                context,
+                &context.chain()?,
+                Act::SetApproved {
+                    contract,
+                    is_approved: !undo,
+                }
+                .body(),
                 &out,
             )
             .await

@@ -59,7 +59,9 @@ pub(crate) enum EvmCommand {
         wallet: WalletArgs,
     },
     /// Exchange POINT for a gateway's stablecoin. The ledger's withdrawal fee comes on top.
-    #[command(after_help = "wmall evm withdraw $EVM_ADDRESS --amount 100 --reference w1 --key alice.key")]
+    #[command(
+        after_help = "wmall evm withdraw $EVM_ADDRESS --amount 100 --reference w1 --key alice.key"
+    )]
     Withdraw {
         /// The recipient's EVM address.
         to: EvmAddress,
@@ -174,7 +176,10 @@ pub(crate) enum EvmCommand {
 
 impl EvmCommand {
     pub(crate) fn is_daemon(&self) -> bool {
-        matches!(self, Self::Signer(RoleCommand::Run { .. }) | Self::Gateway(RoleCommand::Run { .. }))
+        matches!(
+            self,
+            Self::Signer(RoleCommand::Run { .. }) | Self::Gateway(RoleCommand::Run { .. })
+        )
     }
 }
 
@@ -184,12 +189,16 @@ impl CashArgs {
             (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
             (None, all) => {
                 let why = format!("{} gateways have a stablecoin vault", all.len());
-                return Err(Failure::usage(why).hint("choose one from `wmall evm status` with --gateway"));
+                return Err(
+                    Failure::usage(why).hint("choose one from `wmall evm status` with --gateway")
+                );
             }
         };
         if chain.member(&gateway).await?.status != Status::Active {
-            return Err(Failure::check("refused", "the gateway is suspended or revoked")
-                .hint("choose another with --gateway"));
+            return Err(
+                Failure::check("refused", "the gateway is suspended or revoked")
+                    .hint("choose another with --gateway"),
+            );
         }
         Ok(vault_of(chain, &gateway).await?)
     }
@@ -205,20 +214,33 @@ async fn deploy(
     let chain = &context.chain()?;
     let ledger = chain.genesis().id().0.0;
     let mandate = mandate.mandate(1);
-    let appoint = |token| Act::Appoint { token, mandate: mandate.clone() }.body();
+    let appoint = |token| {
+        Act::Appoint {
+            token,
+            mandate: mandate.clone(),
+        }
+        .body()
+    };
     // Gas is spent only if the ledger would accept the decision.
     let trial = chain
-        .draft(appoint(Token { evm_chain: 0, address: EvmAddress::default(), deployment: [0; 32] }))
+        .draft(appoint(Token {
+            evm_chain: 0,
+            address: EvmAddress::default(),
+            deployment: [0; 32],
+        }))
         .await?;
     match chain.check_decision(&trial.unsigned).await {
-        Err(PlanError::Rejected(why)) if why.code == wmall_chain_runtime::wmall::NEEDS_PROPOSAL => {}
+        Err(PlanError::Rejected(why)) if why.code == wmall_chain_runtime::wmall::NEEDS_PROPOSAL => {
+        }
         checked => checked.map(drop)?,
     }
     let hash = match deployment {
         Some(hash) => hash,
         None => TokenContract::deploy(wallet, ledger, &mandate).await?,
     };
-    context.confirm(format!("the token is deployed; to draft its decision again, add --deployment 0x{hash}"));
+    context.confirm(format!(
+        "the token is deployed; to draft its decision again, add --deployment 0x{hash}"
+    ));
     propose(
         context,
         chain,
@@ -230,8 +252,10 @@ async fn deploy(
 
 async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArgs) -> Outcome {
     let chain = &context.chain()?;
-    let status =
-        TokenContract::open(&node.node()?, &bridge(chain).await?.token).await?.status(At::Finalized).await?;
+    let status = TokenContract::open(&node.node()?, &bridge(chain).await?.token)
+        .await?
+        .status(At::Finalized)
+        .await?;
     let unbacked = status.unbacked(&bridge(chain).await?);
     if units > unbacked {
         return Err(Failure::refused(format!(
@@ -244,8 +268,11 @@ async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArg
 }
 
 async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
-    let done = wmall_evm::relay(&context.chain()?, wallet, id.map(|id| TransactionId(id.0))).await?;
-    context.format.print(&done, |done| format!("{} sent, {} waiting", done.sent, done.waiting))?;
+    let done =
+        wmall_evm::relay(&context.chain()?, wallet, id.map(|id| TransactionId(id.0))).await?;
+    context.format.print(&done, |done| {
+        format!("{} sent, {} waiting", done.sent, done.waiting)
+    })?;
     match done.problems.is_empty() {
         true => Ok(()),
         false => Err(Failure::check("evm_reverted", done.problems.join("; "))
@@ -255,11 +282,26 @@ async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
 
 pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
     match command {
-        EvmCommand::Status(node) => evm_status::status(context, &context.chain()?, node.optional()?).await,
-        EvmCommand::Show { id, node } => evm_status::show(context, &context.chain()?, &node, id).await,
-        EvmCommand::Send { to, amount: units, ttl, reference, execute: args } => {
+        EvmCommand::Status(node) => {
+            evm_status::status(context, &context.chain()?, node.optional()?).await
+        }
+        EvmCommand::Show { id, node } => {
+            evm_status::show(context, &context.chain()?, &node, id).await
+        }
+        EvmCommand::Send {
+            to,
+            amount: units,
+            ttl,
+            reference,
+            execute: args,
+        } => {
             let timeout_s = ttl.as_secs().try_into().unwrap_or(u32::MAX);
-            let act = Act::Send { to, units, timeout_s, reference: reference.unwrap_or_default() };
+            let act = Act::Send {
+                to,
+                units,
+                timeout_s,
+                reference: reference.unwrap_or_default(),
+            };
             execute(context, &context.chain()?, act.body(), &args).await
         }
         EvmCommand::Return { to, amount, wallet } => {
@@ -269,19 +311,30 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             let bridge = bridge(chain).await?;
             if bridge.open_mandate().is_none() {
                 let why = format!("the bridge is {}, so nothing was burnt", bridge.state());
-                return Err(
-                    Failure::check("refused", why).hint("wait until `wmall evm status` shows it as open")
-                );
+                return Err(Failure::check("refused", why)
+                    .hint("wait until `wmall evm status` shows it as open"));
             }
-            let mined =
-                TokenContract::open(&wallet.node, &bridge.token).await?.burn(&wallet, to, amount).await?;
+            let mined = TokenContract::open(&wallet.node, &bridge.token)
+                .await?
+                .burn(&wallet, to, amount)
+                .await?;
             Crossing::mined(&mined, to, format!("{} WMALL", wmall(amount))).print(context)
         }
-        EvmCommand::Withdraw { to, cash, reference, node, execute: args } => {
+        EvmCommand::Withdraw {
+            to,
+            cash,
+            reference,
+            node,
+            execute: args,
+        } => {
             let chain = &context.chain()?;
             let vault = cash.vault(chain).await?;
             if let Some(node) = node.optional()? {
-                VaultContract::open(&node, &vault).await?.status(At::Latest).await?.check(cash.amount)?;
+                VaultContract::open(&node, &vault)
+                    .await?
+                    .status(At::Latest)
+                    .await?
+                    .check(cash.amount)?;
             }
             let act = reserve::Act::Withdraw {
                 gateway: vault.gateway,
@@ -303,11 +356,18 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             .print(context)
         }
         EvmCommand::Relay { id, wallet } => relay(context, &wallet.wallet(context)?, id).await,
-        EvmCommand::Cover { amount, node, execute } => cover(context, amount, &node, &execute).await,
+        EvmCommand::Cover {
+            amount,
+            node,
+            execute,
+        } => cover(context, amount, &node, &execute).await,
         EvmCommand::Key(command) => evm_options::key(context, command),
-        EvmCommand::Deploy { mandate, deployment, wallet, out } => {
-            deploy(context, &wallet.wallet(context)?, mandate, deployment, &out).await
-        }
+        EvmCommand::Deploy {
+            mandate,
+            deployment,
+            wallet,
+            out,
+        } => deploy(context, &wallet.wallet(context)?, mandate, deployment, &out).await,
         EvmCommand::Committee { mandate, out } => {
             let chain = &context.chain()?;
             let bridge = bridge(chain).await?;
@@ -318,13 +378,23 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             propose(
                 context,
                 chain,
-                Act::Appoint { token: bridge.token, mandate: mandate.mandate(old.number + 1) }.body(),
+                Act::Appoint {
+                    token: bridge.token,
+                    mandate: mandate.mandate(old.number + 1),
+                }
+                .body(),
                 &out,
             )
             .await
         }
         EvmCommand::Halt { undo, out } => {
-            propose(context, &context.chain()?, Act::Halt { is_halted: !undo }.body(), &out).await
+            propose(
+                context,
+                &context.chain()?,
+                Act::Halt { is_halted: !undo }.body(),
+                &out,
+            )
+            .await
         }
         EvmCommand::Signer(command) => evm_daemon::run(context, Role::Signer, command).await,
         EvmCommand::Gateway(command) => evm_daemon::run(context, Role::Gateway, command).await,

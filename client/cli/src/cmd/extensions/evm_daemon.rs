@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 
 use wmall_chain_runtime::evm::{Act, EvmAddress, Token, Vault};
 use wmall_chain_runtime::reserve::MAX_DEPOSIT;
-use wmall_evm::{Config, Daemon, EvmError, EvmKey, Role, VaultContract, VaultTerms, bridge, vault_of};
+use wmall_evm::{
+    Config, Daemon, EvmError, EvmKey, Role, VaultContract, VaultTerms, bridge, vault_of,
+};
 use wmall_runtime::OpsConfig;
 
 use super::evm_options::{EvmIdentity, NodeArgs};
@@ -62,29 +64,44 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
         config.relay = args.relay;
         config.ops = args.ops.map(OpsConfig::at);
         if let Some(client) = args.client {
-            config.client = client.canonicalize().map_err(|e| Failure::local(client.display(), &e))?;
+            config.client = client
+                .canonicalize()
+                .map_err(|e| Failure::local(client.display(), &e))?;
         }
         create_directory(&args.dir)?;
-        write_secret(&args.dir.join(&config.rpc_file), args.node.rpc.unwrap_or_default().as_bytes())?;
+        write_secret(
+            &args.dir.join(&config.rpc_file),
+            args.node.rpc.unwrap_or_default().as_bytes(),
+        )?;
         if !args.dir.join(&config.evm_key).exists() {
             EvmKey::generate()?.save(&args.dir.join(&config.evm_key))?;
         }
         if !args.dir.join(&config.key).exists() {
-            let key = KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
-            key.save(&args.dir.join(&config.key)).map_err(|e| Failure::local("cannot save the key", &e))?;
+            let key =
+                KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
+            key.save(&args.dir.join(&config.key))
+                .map_err(|e| Failure::local("cannot save the key", &e))?;
         }
-        replace(&file, toml::to_string(&config).map_err(|e| Failure::bad_config(&file, &e))?.as_bytes())?;
+        replace(
+            &file,
+            toml::to_string(&config)
+                .map_err(|e| Failure::bad_config(&file, &e))?
+                .as_bytes(),
+        )?;
     }
     let config = Config::load(&file)?;
     let account = config.account.unwrap_or(load(&config.key)?.account());
-    EvmIdentity { address: EvmKey::load(&config.evm_key)?.address(), account: Some(account.address()) }
-        .print(context)
+    EvmIdentity {
+        address: EvmKey::load(&config.evm_key)?.address(),
+        account: Some(account.address()),
+    }
+    .print(context)
 }
 
 fn open(context: &Context) -> Outcome<Daemon> {
     let file = context.role_config()?;
-    let config =
-        Config::load(file).map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
+    let config = Config::load(file)
+        .map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
     let chain = context.with_config(config.client.clone()).chain();
     let chain = chain.map_err(|failure| {
         failure.hint("`client` in evm.toml names the client configuration for the ledger")
@@ -113,8 +130,13 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
                 &daemon.wallet.key.address().to_string(),
             );
             role::reload_on_hangup(file, config, Config::load)?;
-            let stopped =
-                daemon.run(role, &file.with_file_name("."), role::shutdown(exit_with_parent)?).await;
+            let stopped = daemon
+                .run(
+                    role,
+                    &file.with_file_name("."),
+                    role::shutdown(exit_with_parent)?,
+                )
+                .await;
             stopped.map_err(|why| Failure::role(role.name(), &why))
         }
     }
@@ -126,9 +148,11 @@ pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outco
     let signer = daemon.signer();
     let on_token = async {
         let token = match token {
-            Some(address) => {
-                Token { evm_chain: daemon.wallet.node.chain_id().await?, address, deployment: [0; 32] }
-            }
+            Some(address) => Token {
+                evm_chain: daemon.wallet.node.chain_id().await?,
+                address,
+                deployment: [0; 32],
+            },
             None => bridge(&daemon.chain).await?.token,
         };
         signer.pause_token(&token).await
@@ -138,40 +162,80 @@ pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outco
             .inspect(|()| context.confirm(format!("paused the {side}")))
             .inspect_err(|why| eprintln!("the {side} is NOT paused: {why}"))
     };
-    let (ledger, token) =
-        tokio::join!(async { report("ledger's side", signer.pause_ledger().await) }, async {
-            report("token", on_token.await)
-        });
+    let (ledger, token) = tokio::join!(
+        async { report("ledger's side", signer.pause_ledger().await) },
+        async { report("token", on_token.await) }
+    );
     Ok(token.and(ledger)?)
 }
 
 pub(super) async fn resume(context: &Context) -> Outcome {
     open(context)?.signer().resume().await?;
-    context.confirm("voted to resume; once over two thirds of the signers have, a relay resumes the token");
+    context.confirm(
+        "voted to resume; once over two thirds of the signers have, a relay resumes the token",
+    );
     Ok(())
 }
 
 pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
-    let VaultArgs { coin, price, owner, daily_limit, minimum } = args;
-    let Daemon { chain, key, wallet, .. } = open(context)?;
+    let VaultArgs {
+        coin,
+        price,
+        owner,
+        daily_limit,
+        minimum,
+    } = args;
+    let Daemon {
+        chain, key, wallet, ..
+    } = open(context)?;
     let evm_chain = wallet.node.chain_id().await?;
     let parameters = chain.module_parameters().await?;
-    if let Some(max) = parameters.iter().find(|one| one.name == MAX_DEPOSIT.name && one.value < daily_limit) {
-        let why = format!("the ledger credits at most {} POINT for one deposit", point(max.value));
+    if let Some(max) = parameters
+        .iter()
+        .find(|one| one.name == MAX_DEPOSIT.name && one.value < daily_limit)
+    {
+        let why = format!(
+            "the ledger credits at most {} POINT for one deposit",
+            point(max.value)
+        );
         return Err(Failure::usage(why).hint("lower --daily-limit"));
     }
     // Gas is spent only if the ledger would accept a vault.
     chain
         .planner(&key)
-        .plan(Act::OpenVault { evm_chain, address: coin, quote: Default::default() }.body())
+        .plan(
+            Act::OpenVault {
+                evm_chain,
+                address: coin,
+                quote: Default::default(),
+            }
+            .body(),
+        )
         .await?;
-    let terms = VaultTerms { coin, price, owner, daily_limit, minimum };
+    let terms = VaultTerms {
+        coin,
+        price,
+        owner,
+        daily_limit,
+        minimum,
+    };
     let (mined, quote) = VaultContract::deploy(&wallet, key.account(), &terms).await?;
     // The ledger's record is permanent, so no reorganisation may undo the vault.
     context.confirm("deployed the vault; waiting up to an hour until its block is final");
     let address = wallet.node.finally_created(mined).await?;
-    chain.planner(&key).run(Act::OpenVault { evm_chain, address, quote }.body()).await?;
-    context
-        .format
-        .print(&vault_of(&chain, &key.account()).await?, |Vault { address, .. }| address.to_string())
+    chain
+        .planner(&key)
+        .run(
+            Act::OpenVault {
+                evm_chain,
+                address,
+                quote,
+            }
+            .body(),
+        )
+        .await?;
+    context.format.print(
+        &vault_of(&chain, &key.account()).await?,
+        |Vault { address, .. }| address.to_string(),
+    )
 }

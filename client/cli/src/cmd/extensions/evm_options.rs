@@ -10,7 +10,12 @@ use crate::cmd::prelude::*;
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
     /// JSON-RPC URL of an EVM node that you trust.
-    #[arg(long, value_name = "URL", env = "WMALL_EVM_RPC", hide_env_values = true)]
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "WMALL_EVM_RPC",
+        hide_env_values = true
+    )]
     pub(super) rpc: Option<String>,
     /// Allow plain HTTP to a node that is not on loopback.
     #[arg(long)]
@@ -19,12 +24,16 @@ pub(crate) struct NodeArgs {
 
 impl NodeArgs {
     pub(super) fn optional(&self) -> Outcome<Option<Node>> {
-        self.rpc.as_ref().map(|url| Node::new(url, self.allow_plain_http).map_err(Failure::usage)).transpose()
+        self.rpc
+            .as_ref()
+            .map(|url| Node::new(url, self.allow_plain_http).map_err(Failure::usage))
+            .transpose()
     }
 
     pub(super) fn node(&self) -> Outcome<Node> {
         self.optional()?.ok_or_else(|| {
-            Failure::usage("this needs an EVM node").hint("give its URL with --rpc or WMALL_EVM_RPC")
+            Failure::usage("this needs an EVM node")
+                .hint("give its URL with --rpc or WMALL_EVM_RPC")
         })
     }
 }
@@ -64,10 +73,13 @@ pub(crate) struct MandateArgs {
 }
 
 fn parse_signer(text: &str) -> Result<Signatory, String> {
-    let (account, address) =
-        text.split_once(':').ok_or("a signer is its account, a colon, and its EVM address")?;
+    let (account, address) = text
+        .split_once(':')
+        .ok_or("a signer is its account, a colon, and its EVM address")?;
     Ok(Signatory {
-        account: account.parse::<AccountId>().map_err(|why| why.to_string())?,
+        account: account
+            .parse::<AccountId>()
+            .map_err(|why| why.to_string())?,
         address: address.parse()?,
     })
 }
@@ -83,7 +95,12 @@ pub(super) fn parse_hash(text: &str) -> Result<Hex, &'static str> {
 impl MandateArgs {
     pub(super) fn mandate(mut self, number: u64) -> Mandate {
         self.signers.sort_by_key(|signer| signer.address);
-        Mandate { number, signers: self.signers, daily_limit: self.daily_limit, minimum: self.minimum }
+        Mandate {
+            number,
+            signers: self.signers,
+            daily_limit: self.daily_limit,
+            minimum: self.minimum,
+        }
     }
 }
 
@@ -119,7 +136,9 @@ pub(crate) struct EvmIdentity {
 impl EvmIdentity {
     pub(super) fn print(&self, context: &Context) -> Outcome {
         context.format.print(self, |Self { address, account }| {
-            account.as_ref().map_or(address.to_string(), |account| format!("{account}:{address}"))
+            account.as_ref().map_or(address.to_string(), |account| {
+                format!("{account}:{address}")
+            })
         })
     }
 }
@@ -132,9 +151,16 @@ pub(super) fn key(context: &Context, command: KeyCommand) -> Outcome {
                 true => rpassword::prompt_password("secret key: ").ok(),
                 false => wmall_runtime::text::decode(&read_at_most(Path::new("-"), 1024)?),
             };
-            text.unwrap_or_default().parse::<EvmKey>()?.save(&file).map(|()| file)?
+            text.unwrap_or_default()
+                .parse::<EvmKey>()?
+                .save(&file)
+                .map(|()| file)?
         }
         KeyCommand::Show { file } => file,
     };
-    EvmIdentity { address: EvmKey::load(&file)?.address(), account: None }.print(context)
+    EvmIdentity {
+        address: EvmKey::load(&file)?.address(),
+        account: None,
+    }
+    .print(context)
 }

@@ -1,10 +1,12 @@
 //! `wmall evm status` and `wmall evm show`.
 
-use wmall_chain_runtime::evm::{BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, quorum};
+use wmall_chain_runtime::evm::{
+    BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, quorum,
+};
 use wmall_chain_runtime::reserve;
 use wmall_evm::{
-    At, Mined, Node, TokenContract, TokenStatus, VaultContract, VaultStatus, approvals, bridge, overview,
-    payout_id, vault_of,
+    At, Mined, Node, TokenContract, TokenStatus, VaultContract, VaultStatus, approvals, bridge,
+    overview, payout_id, vault_of,
 };
 use wmall_ledger::{LedgerEvent, TransactionId};
 
@@ -59,7 +61,12 @@ pub(crate) struct Crossing {
 }
 
 fn committee(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, String)> {
-    let Mandate { number, signers, daily_limit, minimum } = mandate;
+    let Mandate {
+        number,
+        signers,
+        daily_limit,
+        minimum,
+    } = mandate;
     let head = format!(
         "{number}: {} of {} sign; at least {} WMALL, and {} a day",
         quorum(signers.len()),
@@ -69,33 +76,80 @@ fn committee(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, Strin
     );
     [(label, head)]
         .into_iter()
-        .chain(signers.iter().map(|one| ("signer", format!("{}:{}", one.account.address(), one.address))))
+        .chain(signers.iter().map(|one| {
+            (
+                "signer",
+                format!("{}:{}", one.account.address(), one.address),
+            )
+        }))
         .collect()
 }
 
-fn describe(EvmStatus { ledger, token, terms }: &EvmStatus) -> String {
-    let mut all = vec![("bridge", ledger.bridge.as_ref().map_or("none", Bridge::state).to_string())];
+fn describe(
+    EvmStatus {
+        ledger,
+        token,
+        terms,
+    }: &EvmStatus,
+) -> String {
+    let mut all = vec![(
+        "bridge",
+        ledger
+            .bridge
+            .as_ref()
+            .map_or("none", Bridge::state)
+            .to_string(),
+    )];
     if let Some(bridge) = &ledger.bridge {
-        let pause = if token.is_some_and(|token| token.is_paused) { ", paused" } else { "" };
+        let pause = if token.is_some_and(|token| token.is_paused) {
+            ", paused"
+        } else {
+            ""
+        };
         all.push((
             "token",
-            format!("{} on EVM chain {}{pause}", bridge.token.address, bridge.token.evm_chain),
+            format!(
+                "{} on EVM chain {}{pause}",
+                bridge.token.address, bridge.token.evm_chain
+            ),
         ));
         all.push((
             "locked",
-            format!("{} WMALL, of which {} in open transfers", wmall(bridge.locked()), wmall(bridge.pending)),
+            format!(
+                "{} WMALL, of which {} in open transfers",
+                wmall(bridge.locked()),
+                wmall(bridge.pending)
+            ),
         ));
         all.extend(token.map(|token| ("supply", format!("{} WMALL", wmall(token.supply)))));
-        all.extend(bridge.mandate.iter().flat_map(|mandate| committee("committee", mandate)));
-        all.extend(bridge.next.iter().flat_map(|mandate| committee("appointed", mandate)));
+        all.extend(
+            bridge
+                .mandate
+                .iter()
+                .flat_map(|mandate| committee("committee", mandate)),
+        );
+        all.extend(
+            bridge
+                .next
+                .iter()
+                .flat_map(|mandate| committee("appointed", mandate)),
+        );
     }
     for vault in &ledger.vaults {
         all.push((
             "vault",
-            format!("{} on EVM chain {}, of {}", vault.address, vault.evm_chain, vault.gateway.address()),
+            format!(
+                "{} on EVM chain {}, of {}",
+                vault.address,
+                vault.evm_chain,
+                vault.gateway.address()
+            ),
         ));
         for one in terms.iter().filter(|one| one.gateway == vault.gateway) {
-            all.push(("price", format!("{} of the coin {} for 1 POINT", one.price, one.coin)));
+            all.push((
+                "price",
+                format!("{} of the coin {} for 1 POINT", one.price, one.coin),
+            ));
             all.push((
                 "limits",
                 format!(
@@ -107,39 +161,79 @@ fn describe(EvmStatus { ledger, token, terms }: &EvmStatus) -> String {
             ));
         }
     }
-    fields(all.into_iter().chain(ledger.problems.iter().map(|problem| ("problem", problem.clone()))))
+    fields(
+        all.into_iter().chain(
+            ledger
+                .problems
+                .iter()
+                .map(|problem| ("problem", problem.clone())),
+        ),
+    )
 }
 
 pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<Node>) -> Outcome {
-    let mut shown = EvmStatus { ledger: overview(chain).await?, token: None, terms: Vec::new() };
+    let mut shown = EvmStatus {
+        ledger: overview(chain).await?,
+        token: None,
+        terms: Vec::new(),
+    };
     if let Some(node) = &node {
         let warn = |what, why| eprintln!("warning: {what}: {why}");
         if let Some(Bridge { token, .. }) = &shown.ledger.bridge {
-            let status = async { TokenContract::open(node, token).await?.status(At::Latest).await };
+            let status = async {
+                TokenContract::open(node, token)
+                    .await?
+                    .status(At::Latest)
+                    .await
+            };
             shown.token = status.await.map_err(|why| warn(token.address, why)).ok();
         }
         // The ledger is read again, so that it has every transfer that the token has minted.
         if let Some(token) = shown.token
             && let unbacked @ 1.. = token.unbacked(&bridge(chain).await?)
         {
-            shown.ledger.problems.push(format!("{} WMALL of the token is unbacked", wmall(unbacked)));
+            shown.ledger.problems.push(format!(
+                "{} WMALL of the token is unbacked",
+                wmall(unbacked)
+            ));
         }
         for vault in &shown.ledger.vaults {
-            let status = async { VaultContract::open(node, vault).await?.status(At::Latest).await };
-            shown.terms.extend(status.await.map_err(|why| warn(vault.address, why)));
+            let status = async {
+                VaultContract::open(node, vault)
+                    .await?
+                    .status(At::Latest)
+                    .await
+            };
+            shown
+                .terms
+                .extend(status.await.map_err(|why| warn(vault.address, why)));
         }
     }
     context.format.print(&shown, describe)
 }
 
-async fn outbound(chain: &ChainClient, node: Option<Node>, transfer: Outbound) -> Outcome<Crossing> {
+async fn outbound(
+    chain: &ChainClient,
+    node: Option<Node>,
+    transfer: Outbound,
+) -> Outcome<Crossing> {
     let bridge = bridge(chain).await?;
     let is_minted = async |at| match &node {
-        Some(node) => TokenContract::open(node, &bridge.token).await?.is_minted(transfer.id, at).await,
+        Some(node) => {
+            TokenContract::open(node, &bridge.token)
+                .await?
+                .is_minted(transfer.id, at)
+                .await
+        }
         None => Ok(false),
     };
     let deadline_ms = transfer.deadline_s * 1000;
-    let needed = quorum(bridge.mandate.as_ref().map_or(0, |mandate| mandate.signers.len()));
+    let needed = quorum(
+        bridge
+            .mandate
+            .as_ref()
+            .map_or(0, |mandate| mandate.signers.len()),
+    );
     let state = match transfer.progress {
         Progress::Minted => CrossingState::Delivered,
         Progress::Refunded => CrossingState::Refunded,
@@ -179,7 +273,10 @@ impl Crossing {
                 ("amount", one.amount.clone()),
                 ("to", one.to.clone()),
             ];
-            fields(head.into_iter().chain(one.deadline_ms.map(|ms| ("deadline", time(ms)))))
+            fields(
+                head.into_iter()
+                    .chain(one.deadline_ms.map(|ms| ("deadline", time(ms)))),
+            )
         })
     }
 }
@@ -198,14 +295,21 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
             Some(burn) if burn.released < units => CrossingState::AwaitsRelease,
             Some(_) => CrossingState::Delivered,
         };
-        return Ok(Some(Crossing { state, ..Crossing::mined(mined, to, format!("{} WMALL", wmall(units))) }));
+        return Ok(Some(Crossing {
+            state,
+            ..Crossing::mined(mined, to, format!("{} WMALL", wmall(units)))
+        }));
     }
     for vault in &vaults {
         if let Ok(vault) = VaultContract::open(node, vault).await
             && let Some(number) = vault.deposit_in(mined)
         {
             let (to, units) = vault.deposited(number, At::Latest).await?;
-            let state = if is_final { CrossingState::Deposited } else { CrossingState::AwaitsFinality };
+            let state = if is_final {
+                CrossingState::Deposited
+            } else {
+                CrossingState::AwaitsFinality
+            };
             return Ok(Some(Crossing {
                 state,
                 ..Crossing::mined(mined, to, format!("{} POINT", point(units)))
@@ -217,13 +321,24 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
 
 async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option<Crossing>> {
     let status = chain.transaction_status(id).await?;
-    let Some((sent, proof)) = status.transaction.zip(status.receipt) else { return Ok(None) };
-    let hold = proof
-        .receipt
-        .ledger_events()
-        .find_map(|event| if let LedgerEvent::Hold { hold, .. } = event { Some(hold) } else { None });
-    let Some((reserve::Act::Withdraw { gateway, units, reference }, hold)) =
-        reserve::Act::of(&sent.unsigned.body).zip(hold)
+    let Some((sent, proof)) = status.transaction.zip(status.receipt) else {
+        return Ok(None);
+    };
+    let hold = proof.receipt.ledger_events().find_map(|event| {
+        if let LedgerEvent::Hold { hold, .. } = event {
+            Some(hold)
+        } else {
+            None
+        }
+    });
+    let Some((
+        reserve::Act::Withdraw {
+            gateway,
+            units,
+            reference,
+        },
+        hold,
+    )) = reserve::Act::of(&sent.unsigned.body).zip(hold)
     else {
         return Ok(None);
     };
@@ -235,18 +350,34 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
         CrossingState::Delivered
     } else if vault.is_paid(payout, At::Latest).await? {
         CrossingState::AwaitsFinality
-    } else if chain.query_from(proof.header.sequence.0, "reserve", query).await? {
+    } else if chain
+        .query_from(proof.header.sequence.0, "reserve", query)
+        .await?
+    {
         CrossingState::Refunded
     } else {
         CrossingState::AwaitsGateway
     };
     let to = reference.split(' ').next().unwrap_or_default().into();
-    Ok(Some(Crossing { id, state, to, amount: format!("{} POINT", point(units)), deadline_ms: None }))
+    Ok(Some(Crossing {
+        id,
+        state,
+        to,
+        amount: format!("{} POINT", point(units)),
+        deadline_ms: None,
+    }))
 }
 
-pub(super) async fn show(context: &Context, chain: &ChainClient, node: &NodeArgs, id: Hex) -> Outcome {
+pub(super) async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    node: &NodeArgs,
+    id: Hex,
+) -> Outcome {
     if let Some(transfer) = chain.latest_entry(&TRANSFERS, &TransactionId(id.0)).await? {
-        return outbound(chain, node.optional()?, transfer).await?.print(context);
+        return outbound(chain, node.optional()?, transfer)
+            .await?
+            .print(context);
     }
     let node = &node.node()?;
     if let Some(bridge) = overview(chain).await?.bridge
@@ -268,6 +399,8 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, node: &NodeArgs
         "no block of either chain has a transfer, a burn, a deposit or a withdrawal with this id",
     );
     found
-        .ok_or(none.hint("give the id that `evm send`, `return`, `deposit` or `withdraw` has printed"))?
+        .ok_or(
+            none.hint("give the id that `evm send`, `return`, `deposit` or `withdraw` has printed"),
+        )?
         .print(context)
 }

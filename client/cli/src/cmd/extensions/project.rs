@@ -16,7 +16,10 @@ macro_rules! source {
 
 macro_rules! example {
     ($name:literal) => {
-        (source!("assembly/", $name, ".ts"), source!("scenarios/", $name, ".toml"))
+        (
+            source!("assembly/", $name, ".ts"),
+            source!("scenarios/", $name, ".toml"),
+        )
     };
 }
 
@@ -33,12 +36,20 @@ pub(super) fn create(context: &Context, directory: &Path, example: Example) -> O
         ("host.ts", source!("assembly/host.ts")),
         ("package.json", source!("template.json")),
     ];
-    if let Some(taken) = files.iter().map(|(name, _)| directory.join(name)).find(|file| file.exists()) {
-        return Err(Failure::usage(format!("{} exists; nothing was written", taken.display()))
-            .hint("choose a new directory"));
+    if let Some(taken) = files
+        .iter()
+        .map(|(name, _)| directory.join(name))
+        .find(|file| file.exists())
+    {
+        return Err(
+            Failure::usage(format!("{} exists; nothing was written", taken.display()))
+                .hint("choose a new directory"),
+        );
     }
     create_directory(directory)?;
-    files.iter().try_for_each(|(name, text)| replace(&directory.join(name), text.as_bytes()))?;
+    files
+        .iter()
+        .try_for_each(|(name, text)| replace(&directory.join(name), text.as_bytes()))?;
     context.confirm(format!(
         "created {}; there, run `npm install`, `npm run build` and `wmall contract test`",
         directory.display()

@@ -64,16 +64,20 @@ pub(crate) struct TestedCall {
 }
 
 fn account(sandbox: &mut Sandbox, name: &str) -> Outcome<AccountId> {
-    Ok(if name == "contract" { account_of(CONTRACT) } else { sandbox.account(name)?.account() })
+    Ok(if name == "contract" {
+        account_of(CONTRACT)
+    } else {
+        sandbox.account(name)?.account()
+    })
 }
 
 impl Text {
     fn resolve(&self, sandbox: &mut Sandbox) -> Outcome<String> {
         match self {
             Self::Number(number) => Ok(number.to_string()),
-            Self::String(text) => {
-                text.strip_prefix('@').map_or(Ok(text.clone()), |name| Ok(account(sandbox, name)?.address()))
-            }
+            Self::String(text) => text.strip_prefix('@').map_or(Ok(text.clone()), |name| {
+                Ok(account(sandbox, name)?.address())
+            }),
         }
     }
 }
@@ -82,13 +86,24 @@ impl Text {
 fn funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
     let find = || {
         let (amount, symbol) = text.trim().split_once(char::is_whitespace)?;
-        let asset = sandbox.state().get(&SYMBOLS, &symbol.trim().to_uppercase()).ok()??;
+        let asset = sandbox
+            .state()
+            .get(&SYMBOLS, &symbol.trim().to_uppercase())
+            .ok()??;
         Some((amount, asset, sandbox.state().asset(asset).ok()??.decimals))
     };
     let (amount, asset, decimals) = find().ok_or_else(|| {
-        Failure::usage(format!("{text:?} is not an amount of a known asset, such as \"2.50 POINT\""))
+        Failure::usage(format!(
+            "{text:?} is not an amount of a known asset, such as \"2.50 POINT\""
+        ))
     })?;
-    Ok((Funds { asset, units: parse_amount(amount, decimals)? }, decimals))
+    Ok((
+        Funds {
+            asset,
+            units: parse_amount(amount, decimals)?,
+        },
+        decimals,
+    ))
 }
 
 impl Step {
@@ -97,13 +112,34 @@ impl Step {
         let call = Call {
             contract: CONTRACT,
             method: self.method.clone(),
-            arguments: self.arguments.iter().map(|text| text.resolve(sandbox)).collect::<Outcome<_>>()?,
-            funds: self.pay.map(|text| funds(sandbox, &text)).transpose()?.map(|(funds, _)| funds),
+            arguments: self
+                .arguments
+                .iter()
+                .map(|text| text.resolve(sandbox))
+                .collect::<Outcome<_>>()?,
+            funds: self
+                .pay
+                .map(|text| funds(sandbox, &text))
+                .transpose()?
+                .map(|(funds, _)| funds),
         };
-        let caller = sandbox.account(self.caller.as_deref().unwrap_or("customer").trim_start_matches('@'))?;
-        let act = Act::Call { call, limit: self.limit.unwrap_or(MAX_LIMIT), reference: String::new() };
-        let mut tested =
-            TestedCall { method: self.method, work: None, result: String::new(), mismatches: Vec::new() };
+        let caller = sandbox.account(
+            self.caller
+                .as_deref()
+                .unwrap_or("customer")
+                .trim_start_matches('@'),
+        )?;
+        let act = Act::Call {
+            call,
+            limit: self.limit.unwrap_or(MAX_LIMIT),
+            reference: String::new(),
+        };
+        let mut tested = TestedCall {
+            method: self.method,
+            work: None,
+            result: String::new(),
+            mismatches: Vec::new(),
+        };
         let mut topics = Vec::new();
         let mut failure = None;
         match sandbox.run(&caller, act.body()) {
@@ -122,27 +158,41 @@ impl Step {
             Err(error) => return Err(error.into()),
         }
         if failure != self.fails.as_deref() {
-            tested.mismatches.push(format!("expected {}", self.fails.as_deref().unwrap_or("success")));
+            tested.mismatches.push(format!(
+                "expected {}",
+                self.fails.as_deref().unwrap_or("success")
+            ));
         }
         let returns = self.returns.map(|text| text.resolve(sandbox)).transpose()?;
         tested.mismatches.extend(
-            returns.filter(|text| *text != tested.result).map(|text| format!("expected the output {text:?}")),
+            returns
+                .filter(|text| *text != tested.result)
+                .map(|text| format!("expected the output {text:?}")),
         );
         tested.mismatches.extend(
             self.emits
                 .filter(|all| *all != topics)
                 .map(|all| format!("expected the events {all:?}, got {topics:?}")),
         );
-        for (name, text) in
-            self.balances.iter().flat_map(|(name, all)| all.iter().map(move |text| (name, text)))
+        for (name, text) in self
+            .balances
+            .iter()
+            .flat_map(|(name, all)| all.iter().map(move |text| (name, text)))
         {
             let holder = account(sandbox, name)?;
             let (Funds { asset, units }, decimals) = funds(sandbox, text)?;
-            let held = sandbox.state().holding(&holder, asset).ok().flatten().map_or(0, |held| held.balance);
-            tested.mismatches.extend(
-                (held != units)
-                    .then(|| format!("{name} has {} instead of {text}", show_amount(held, decimals))),
-            );
+            let held = sandbox
+                .state()
+                .holding(&holder, asset)
+                .ok()
+                .flatten()
+                .map_or(0, |held| held.balance);
+            tested.mismatches.extend((held != units).then(|| {
+                format!(
+                    "{name} has {} instead of {text}",
+                    show_amount(held, decimals)
+                )
+            }));
         }
         Ok(tested)
     }
@@ -150,7 +200,11 @@ impl Step {
 
 pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
     read_at_most(file, MAX_CODE as u64).map_err(|failure| {
-        if file.exists() { failure } else { failure.hint("`npm run build` compiles a project") }
+        if file.exists() {
+            failure
+        } else {
+            failure.hint("`npm run build` compiles a project")
+        }
     })
 }
 
@@ -158,28 +212,55 @@ fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
     let mut scenario: Scenario =
         wmall_runtime::config::load_file(file).map_err(|why| Failure::usage(why).hint(FORMAT))?;
     let sandbox = &mut Sandbox::new()?;
-    scenario.merchants.extend(scenario.merchants.is_empty().then(|| "shop".into()));
+    scenario
+        .merchants
+        .extend(scenario.merchants.is_empty().then(|| "shop".into()));
     for name in &scenario.merchants {
-        sandbox.merchant(name, account_of(CONTRACT), scenario.daily_limit.unwrap_or(u64::MAX)).map_err(
-            |why| {
+        sandbox
+            .merchant(
+                name,
+                account_of(CONTRACT),
+                scenario.daily_limit.unwrap_or(u64::MAX),
+            )
+            .map_err(|why| {
                 Failure::usage(format!("merchant {name:?}: {why}"))
                     .hint("a merchant's name is also the symbol of its points")
-            },
-        )?;
+            })?;
     }
-    let arguments = scenario.init.iter().map(|text| text.resolve(sandbox)).collect::<Outcome<_>>()?;
+    let arguments = scenario
+        .init
+        .iter()
+        .map(|text| text.resolve(sandbox))
+        .collect::<Outcome<_>>()?;
     let owner = sandbox.account(&scenario.merchants[0])?;
-    sandbox.run(&owner, Act::Deploy { name: "test".into(), code: read_code(code)?, arguments }.body())?;
+    sandbox.run(
+        &owner,
+        Act::Deploy {
+            name: "test".into(),
+            code: read_code(code)?,
+            arguments,
+        }
+        .body(),
+    )?;
     let run = |(number, step): (u32, Step)| {
         step.run(sandbox).map_err(|why| {
-            Failure::usage(format!("{}, call {number}: {}", file.display(), why.reason())).hint(FORMAT)
+            Failure::usage(format!(
+                "{}, call {number}: {}",
+                file.display(),
+                why.reason()
+            ))
+            .hint(FORMAT)
         })
     };
     (1..).zip(scenario.call).map(run).collect()
 }
 
 pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Outcome {
-    let file = if path.is_dir() { path.join("test.toml") } else { path };
+    let file = if path.is_dir() {
+        path.join("test.toml")
+    } else {
+        path
+    };
     let all = play(&file, &code.unwrap_or(file.with_file_name("contract.wasm")))?;
     let row = |(number, one): (u32, &TestedCall)| {
         let verdict = if one.mismatches.is_empty() {
@@ -188,17 +269,27 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
             format!("FAILED: {}", one.mismatches.join("; "))
         };
         let work = one.work.map(|work| work.to_string()).unwrap_or_default();
-        vec![number.to_string(), printable(&one.method), work, printable(&verdict), printable(&one.result)]
+        vec![
+            number.to_string(),
+            printable(&one.method),
+            work,
+            printable(&verdict),
+            printable(&one.result),
+        ]
     };
-    context
-        .format
-        .print(&all, |all| table(&["call", "method", "work", "test", "result"], (1..).zip(all).map(row)))?;
+    context.format.print(&all, |all| {
+        table(
+            &["call", "method", "work", "test", "result"],
+            (1..).zip(all).map(row),
+        )
+    })?;
     match all.iter().filter(|one| !one.mismatches.is_empty()).count() {
         0 => Ok(()),
-        failed => {
-            Err(Failure::check("mismatch", format!("{failed} of {} calls differ from the test", all.len()))
-                .hint("run `npm run build` after each change of the contract"))
-        }
+        failed => Err(Failure::check(
+            "mismatch",
+            format!("{failed} of {} calls differ from the test", all.len()),
+        )
+        .hint("run `npm run build` after each change of the contract")),
     }
 }
 
@@ -214,7 +305,10 @@ mod tests {
             Vec::from_iter(all.into_iter().flat_map(|one| one.mismatches))
         };
         for name in ["stamp-card", "joint-promotion", "ranked-choice"] {
-            assert_eq!(mismatches(&root.join(format!("scenarios/{name}.toml")), name), [""; 0]);
+            assert_eq!(
+                mismatches(&root.join(format!("scenarios/{name}.toml")), name),
+                [""; 0]
+            );
         }
         let file = tempfile::NamedTempFile::new().unwrap();
         let wrong = "init=[1,2,3]\n[[call]]\nmethod='stamps'\nreturns=1\nemits=['a']\nfails='b'\nbalances.shop=['1 POINT']";

@@ -79,7 +79,12 @@ pub(crate) struct BalancesArgs {
     /// CSV or xlsx file with the columns member and points, or `-` for stdin.
     file: PathBuf,
     /// Other names of the columns, such as member=card,points=balance.
-    #[arg(long, value_name = "ROLE=HEADER,...", default_value = "member=member", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "ROLE=HEADER,...",
+        default_value = "member=member",
+        hide_default_value = true
+    )]
     columns: BalanceColumns,
     #[command(flatten)]
     format: FileArgs,
@@ -118,7 +123,12 @@ async fn opening(context: &Context, args: BalancesArgs, dry_run: bool) -> Outcom
     }
     let (members, points) = balances.totals();
     context.format.print(
-        &OpeningBalances { members, points, recorded, findings: balances.findings },
+        &OpeningBalances {
+            members,
+            points,
+            recorded,
+            findings: balances.findings,
+        },
         |done| {
             let dry_run = || format!("{}dry run: nothing was sent", preview(&done.findings));
             let sent = recorded.map_or_else(dry_run, |count| format!("recorded now: {count}"));
@@ -128,21 +138,38 @@ async fn opening(context: &Context, args: BalancesArgs, dry_run: bool) -> Outcom
 }
 
 async fn compare(context: &Context, args: BalancesArgs) -> Outcome {
-    let comparison = args.read(context)?.compare(&args.till.till(context).await?).await?;
-    context.format.print(&comparison, |Comparison { equal, differences, linked, unlisted, .. }| {
-        let mut lines = vec![format!(
-            "equal: {equal}; different: {}; in wallets, not compared: {}",
-            differences.len(),
-            linked.len()
-        )];
-        lines.extend(differences.iter().map(|one| {
-            format!("  member {:?}: {} in the file, {} on the ledger", one.member, one.own, one.ledger)
-        }));
-        lines.extend(
-            unlisted.iter().map(|points| format!("  {points} points are under numbers that the file lacks")),
-        );
-        lines.join("\n")
-    })?;
+    let comparison = args
+        .read(context)?
+        .compare(&args.till.till(context).await?)
+        .await?;
+    context.format.print(
+        &comparison,
+        |Comparison {
+             equal,
+             differences,
+             linked,
+             unlisted,
+             ..
+         }| {
+            let mut lines = vec![format!(
+                "equal: {equal}; different: {}; in wallets, not compared: {}",
+                differences.len(),
+                linked.len()
+            )];
+            lines.extend(differences.iter().map(|one| {
+                format!(
+                    "  member {:?}: {} in the file, {} on the ledger",
+                    one.member, one.own, one.ledger
+                )
+            }));
+            lines.extend(
+                unlisted.iter().map(|points| {
+                    format!("  {points} points are under numbers that the file lacks")
+                }),
+            );
+            lines.join("\n")
+        },
+    )?;
     if comparison.differences.is_empty() && comparison.unlisted.is_none() {
         return Ok(());
     }
@@ -153,14 +180,26 @@ async fn compare(context: &Context, args: BalancesArgs) -> Outcome {
 pub(crate) async fn run(context: &Context, command: ConnectorCommand) -> Outcome {
     match command {
         ConnectorCommand::Run(args) => connect(context, args).await,
-        ConnectorCommand::Opening { balances, dry_run } => opening(context, balances, dry_run).await,
+        ConnectorCommand::Opening { balances, dry_run } => {
+            opening(context, balances, dry_run).await
+        }
         ConnectorCommand::Compare(args) => compare(context, args).await,
-        ConnectorCommand::Profile { name } => line(Profile::built_in(&name).unwrap_or_default().trim_end()),
+        ConnectorCommand::Profile { name } => {
+            line(Profile::built_in(&name).unwrap_or_default().trim_end())
+        }
     }
 }
 
 async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
-    let ConnectorArgs { dir: directory, webhook_secret: file, listen, tls_cert, tls_key, till, .. } = args;
+    let ConnectorArgs {
+        dir: directory,
+        webhook_secret: file,
+        listen,
+        tls_cert,
+        tls_key,
+        till,
+        ..
+    } = args;
     let mut source = Source::default();
     source.profile = args.source.profile()?;
     source.public_url = args.public_url;
@@ -169,13 +208,22 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
     let secret = wmall_runtime::text::read(&file)
         .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
     if secret.trim().len() < MIN_WEBHOOK_SECRET {
-        let why = format!("the secret in {} has fewer than {MIN_WEBHOOK_SECRET} bytes", file.display());
+        let why = format!(
+            "the secret in {} has fewer than {MIN_WEBHOOK_SECRET} bytes",
+            file.display()
+        );
         return Err(Failure::usage(why).hint("create one with `openssl rand -hex 32`"));
     }
-    let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles { certificate, key, callers: None });
+    let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles {
+        certificate,
+        key,
+        callers: None,
+    });
     if tls.is_none() && !listen.ip().is_loopback() {
-        return Err(Failure::usage(format!("member numbers would reach {listen} unencrypted"))
-            .hint("add --tls-cert and --tls-key"));
+        return Err(
+            Failure::usage(format!("member numbers would reach {listen} unencrypted"))
+                .hint("add --tls-cert and --tls-key"),
+        );
     }
     let scheme = if tls.is_some() { "https" } else { "http" };
     let options = ConnectorOptions {
@@ -186,7 +234,12 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
         per: args.source.per,
     };
     let stopped = |error: std::io::Error| Failure::local("cannot run the connector", &error);
-    let connector = Connector::bind_to(till.till(context).await?, options, source).await.map_err(stopped)?;
-    line(&format!("listening on {scheme}://{}/sales", connector.address().map_err(stopped)?))?;
+    let connector = Connector::bind_to(till.till(context).await?, options, source)
+        .await
+        .map_err(stopped)?;
+    line(&format!(
+        "listening on {scheme}://{}/sales",
+        connector.address().map_err(stopped)?
+    ))?;
     connector.run().await.map_err(stopped)
 }

@@ -25,8 +25,17 @@ pub(crate) struct EntryArgs {
 impl EntryArgs {
     async fn resolve(&self, chain: &ChainClient) -> Outcome<(Program, Option<MemberId>)> {
         let program = self.acting.program(chain).await?;
-        let Some(number) = &self.member else { return Ok((program, None)) };
-        Ok((program, Some(self.secret.checked(&program, Some(&self.acting.key()?))?.exact_member(number))))
+        let Some(number) = &self.member else {
+            return Ok((program, None));
+        };
+        Ok((
+            program,
+            Some(
+                self.secret
+                    .checked(&program, Some(&self.acting.key()?))?
+                    .exact_member(number),
+            ),
+        ))
     }
 
     async fn record(
@@ -38,7 +47,10 @@ impl EntryArgs {
     ) -> Outcome {
         let act = Act::Record {
             merchant: program.merchant,
-            entries: vec![Entry { reference: self.reference, change }],
+            entries: vec![Entry {
+                reference: self.reference,
+                change,
+            }],
         };
         execute(context, chain, act.body(), &self.acting.execute).await
     }
@@ -174,47 +186,91 @@ async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> O
     let program = program_of(chain, args.merchant.as_ref(), key.as_ref()).await?;
     let (customer, card) = match args.account.map(id_of).transpose()? {
         Some(account) => {
-            let held = chain.holdings(&account).await?.0.into_iter().find(|held| held.asset == program.asset);
-            let mut card = chain.card(program.asset, &Customer::Account(account)).await?;
+            let held = chain
+                .holdings(&account)
+                .await?
+                .0
+                .into_iter()
+                .find(|held| held.asset == program.asset);
+            let mut card = chain
+                .card(program.asset, &Customer::Account(account))
+                .await?;
             card.balance = held.map_or(0, |held| held.balance);
             (Customer::Account(account), card)
         }
         None => {
-            let member =
-                args.secret.checked(&program, key.as_ref())?.member(&args.member.unwrap_or_default());
-            (Customer::Member(member), chain.card(program.asset, &Customer::Member(member)).await?)
+            let member = args
+                .secret
+                .checked(&program, key.as_ref())?
+                .member(&args.member.unwrap_or_default());
+            (
+                Customer::Member(member),
+                chain.card(program.asset, &Customer::Member(member)).await?,
+            )
         }
     };
     let pending = chain.pending_points(program.asset, &customer).await?;
     let [balance, debt, pending] =
         [card.balance, card.debt, pending].map(|units| show_amount(units, program.decimals));
-    context.format.print(&Balance { balance, debt, pending, linked: card.account }, |shown| {
-        let linked = shown.linked.map(|account| ("linked to", account.address()));
-        fields(
-            [
-                ("balance", shown.balance.clone()),
-                ("debt", shown.debt.clone()),
-                ("pending", shown.pending.clone()),
-            ]
-            .into_iter()
-            .chain(linked),
-        )
-    })
+    context.format.print(
+        &Balance {
+            balance,
+            debt,
+            pending,
+            linked: card.account,
+        },
+        |shown| {
+            let linked = shown.linked.map(|account| ("linked to", account.address()));
+            fields(
+                [
+                    ("balance", shown.balance.clone()),
+                    ("debt", shown.debt.clone()),
+                    ("pending", shown.pending.clone()),
+                ]
+                .into_iter()
+                .chain(linked),
+            )
+        },
+    )
 }
 
 async fn link(context: &Context, chain: &ChainClient, command: LinkCommand) -> Outcome {
     let (act, args) = match command {
-        LinkCommand::Offer { account, member, secret, acting } => {
+        LinkCommand::Offer {
+            account,
+            member,
+            secret,
+            acting,
+        } => {
             let program = acting.program(chain).await?;
             let account = account.checked(chain).await?;
-            let member = secret.checked(&program, Some(&acting.key()?))?.member(&member);
-            (Act::OfferLink { merchant: program.merchant, member, account }, acting.execute)
+            let member = secret
+                .checked(&program, Some(&acting.key()?))?
+                .member(&member);
+            (
+                Act::OfferLink {
+                    merchant: program.merchant,
+                    member,
+                    account,
+                },
+                acting.execute,
+            )
         }
-        LinkCommand::Accept { merchant, execute } => {
-            (Act::AcceptLink { merchant: merchant.account(chain).await? }, execute)
-        }
-        LinkCommand::Return { merchant, points, reference, execute } => {
-            let Program { merchant, decimals, .. } = merchant.program(chain).await?;
+        LinkCommand::Accept { merchant, execute } => (
+            Act::AcceptLink {
+                merchant: merchant.account(chain).await?,
+            },
+            execute,
+        ),
+        LinkCommand::Return {
+            merchant,
+            points,
+            reference,
+            execute,
+        } => {
+            let Program {
+                merchant, decimals, ..
+            } = merchant.program(chain).await?;
             (
                 Act::Return {
                     merchant,
@@ -228,23 +284,41 @@ async fn link(context: &Context, chain: &ChainClient, command: LinkCommand) -> O
     execute(context, chain, act.body(), &args).await
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: CustomerCommand) -> Outcome {
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: CustomerCommand,
+) -> Outcome {
     match command {
         CustomerCommand::Award { to, points, entry } => {
             let (program, member) = entry.resolve(chain).await?;
             let customer = match to {
                 Some(to) => Customer::Account(to.checked(chain).await?),
-                None => Customer::Member(member.ok_or_else(|| Failure::usage("give --to or --member"))?),
+                None => {
+                    Customer::Member(member.ok_or_else(|| Failure::usage("give --to or --member"))?)
+                }
             };
-            let change = Change::Award { customer, units: parse_amount(&points, program.decimals)? };
+            let change = Change::Award {
+                customer,
+                units: parse_amount(&points, program.decimals)?,
+            };
             entry.record(context, chain, &program, change).await
         }
-        CustomerCommand::Reverse { sale, points, entry } => {
+        CustomerCommand::Reverse {
+            sale,
+            points,
+            entry,
+        } => {
             let (program, member) = entry.resolve(chain).await?;
-            let units = points.map(|points| parse_amount(&points, program.decimals)).transpose()?;
+            let units = points
+                .map(|points| parse_amount(&points, program.decimals))
+                .transpose()?;
             let change = match member.zip(units) {
                 Some((member, units)) => Change::Deduct { member, units },
-                None => Change::Reverse { sale: sale.unwrap_or_default(), units },
+                None => Change::Reverse {
+                    sale: sale.unwrap_or_default(),
+                    units,
+                },
             };
             entry.record(context, chain, &program, change).await
         }
@@ -252,9 +326,15 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Custome
             let (program, member) = entry.resolve(chain).await?;
             let units = parse_amount(&points, program.decimals)?;
             if let Some(member) = member {
-                return entry.record(context, chain, &program, Change::Redeem { member, units }).await;
+                return entry
+                    .record(context, chain, &program, Change::Redeem { member, units })
+                    .await;
             }
-            let act = Act::Redeem { merchant: program.merchant, units, reference: entry.reference };
+            let act = Act::Redeem {
+                merchant: program.merchant,
+                units,
+                reference: entry.reference,
+            };
             execute(context, chain, act.body(), &entry.acting.execute).await
         }
         CustomerCommand::Balance(args) => balance(context, chain, args).await,

@@ -55,8 +55,13 @@ impl TradeArgs {
             }
             (Some(limit), _) => parse_amount(limit, POINT_DECIMALS)?,
         };
-        execute(context, chain, trade.body(units, limit, self.reference.unwrap_or_default()), &self.execute)
-            .await
+        execute(
+            context,
+            chain,
+            trade.body(units, limit, self.reference.unwrap_or_default()),
+            &self.execute,
+        )
+        .await
     }
 }
 
@@ -129,7 +134,12 @@ pub(crate) struct Quote {
     get: String,
 }
 
-async fn quote(context: &Context, chain: &ChainClient, sides: [MerchantOf; 2], points: &str) -> Outcome {
+async fn quote(
+    context: &Context,
+    chain: &ChainClient,
+    sides: [MerchantOf; 2],
+    points: &str,
+) -> Outcome {
     let side = async |side: &MerchantOf| match side {
         MerchantOf::Symbol(symbol) if symbol == "POINT" => Ok(None),
         side => side.program(chain).await.map(Some),
@@ -148,24 +158,45 @@ async fn quote(context: &Context, chain: &ChainClient, sides: [MerchantOf; 2], p
         if let Some(member) =
             member.filter(|member| member.status == wmall_chain_runtime::members::Status::Suspended)
         {
-            eprintln!("warning: {} is suspended, so this trade is rejected for now", member.name);
+            eprintln!(
+                "warning: {} is suspended, so this trade is rejected for now",
+                member.name
+            );
         }
     }
-    let (give, get) = if from.is_some() { (units, quoted) } else { (quoted, units) };
-    let show =
-        |side: Option<Program>, units| show_amount(units, side.map_or(POINT_DECIMALS, |side| side.decimals));
+    let (give, get) = if from.is_some() {
+        (units, quoted)
+    } else {
+        (quoted, units)
+    };
+    let show = |side: Option<Program>, units| {
+        show_amount(units, side.map_or(POINT_DECIMALS, |side| side.decimals))
+    };
     let labels = Labels::of(chain, from.into_iter().chain(to).map(|side| side.asset)).await;
     let name = |side: Option<Program>| side.map_or("POINT".into(), |side| labels.name(side.asset));
-    let quote = Quote { give: show(from, give), get: show(to, get) };
-    context
-        .format
-        .print(&quote, |Quote { give, get }| format!("{give} {} gets {get} {}", name(from), name(to)))
+    let quote = Quote {
+        give: show(from, give),
+        get: show(to, get),
+    };
+    context.format.print(&quote, |Quote { give, get }| {
+        format!("{give} {} gets {get} {}", name(from), name(to))
+    })
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: ExchangeCommand) -> Outcome {
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: ExchangeCommand,
+) -> Outcome {
     match command {
-        ExchangeCommand::Quote { from, to, points } => quote(context, chain, [from, to], &points).await,
-        ExchangeCommand::Rate { price, valid, acting } => {
+        ExchangeCommand::Quote { from, to, points } => {
+            quote(context, chain, [from, to], &points).await
+        }
+        ExchangeCommand::Rate {
+            price,
+            valid,
+            acting,
+        } => {
             let merchant = acting.merchant(chain).await?;
             let price = parse_amount(&price, PRICE_DECIMALS)?;
             let act = Act::SetRate {
@@ -182,20 +213,36 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Exchang
                 .and_then(|rate| rate.next)
                 .filter(|next| next.price == price)
             {
-                context.confirm(format!("note: the new rate applies from {}", time(next.from_ms)));
+                context.confirm(format!(
+                    "note: the new rate applies from {}",
+                    time(next.from_ms)
+                ));
             }
             Ok(())
         }
         ExchangeCommand::Mode { mode, acting } => {
-            let mode = if matches!(mode, Mode::Settled) { FeeMode::Settled } else { FeeMode::Spread };
-            let act = Act::SetMode { merchant: acting.merchant(chain).await?, mode };
+            let mode = if matches!(mode, Mode::Settled) {
+                FeeMode::Settled
+            } else {
+                FeeMode::Spread
+            };
+            let act = Act::SetMode {
+                merchant: acting.merchant(chain).await?,
+                mode,
+            };
             execute(context, chain, act.body(), &acting.execute).await
         }
-        ExchangeCommand::Sell { merchant, trade } => trade.run(context, chain, merchant, Trade::Sell).await,
-        ExchangeCommand::Buy { merchant, trade } => trade.run(context, chain, merchant, Trade::Buy).await,
+        ExchangeCommand::Sell { merchant, trade } => {
+            trade.run(context, chain, merchant, Trade::Sell).await
+        }
+        ExchangeCommand::Buy { merchant, trade } => {
+            trade.run(context, chain, merchant, Trade::Buy).await
+        }
         ExchangeCommand::Convert { from, to, trade } => {
             let to = to.program(chain).await?.merchant;
-            trade.run(context, chain, from, |from| Trade::Convert { from, to }).await
+            trade
+                .run(context, chain, from, |from| Trade::Convert { from, to })
+                .await
         }
     }
 }

@@ -102,7 +102,9 @@ pub(crate) enum MemberCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum StaffCommand {
     /// As a merchant, give a right to a key, or change its limit.
-    #[command(after_help = "wmall member staff set --key shop.key $ACCOUNT --right till --daily-limit 50000")]
+    #[command(
+        after_help = "wmall member staff set --key shop.key $ACCOUNT --right till --daily-limit 50000"
+    )]
     Set {
         /// Address or id of the key's account.
         account: Recipient,
@@ -136,7 +138,13 @@ const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 fn row(member: &Member) -> Vec<String> {
     let name = printable(&member.name);
     let roles = Vec::from_iter(member.roles.iter().map(name_of));
-    vec![member.id.to_string(), name, roles.join(","), name_of(member.status), member.account.address()]
+    vec![
+        member.id.to_string(),
+        name,
+        roles.join(","),
+        name_of(member.status),
+        member.account.address(),
+    ]
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberCommand) -> Outcome {
@@ -144,65 +152,132 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
         MemberCommand::Suspend(args) => (args, Status::Suspended),
         MemberCommand::Resume(args) => (args, Status::Active),
         MemberCommand::Revoke(args) => (args, Status::Revoked),
-        MemberCommand::Admit { account, name, roles, deposit, out } => {
+        MemberCommand::Admit {
+            account,
+            name,
+            roles,
+            deposit,
+            out,
+        } => {
             let account = account.checked(chain).await?;
             let roles = roles.into_iter().map(Role::from).collect();
-            return propose(context, chain, Act::Admit { account, name, roles, deposit }.body(), &out).await;
+            return propose(
+                context,
+                chain,
+                Act::Admit {
+                    account,
+                    name,
+                    roles,
+                    deposit,
+                }
+                .body(),
+                &out,
+            )
+            .await;
         }
         MemberCommand::Leave { execute: args } => {
             return execute(context, chain, Act::Leave.body(), &args).await;
         }
         MemberCommand::Ls => {
-            let fetch =
-                async |from| Ok(chain.query_as("members", json!({ "members": { "from": from } })).await?);
+            let fetch = async |from| {
+                Ok(chain
+                    .query_as("members", json!({ "members": { "from": from } }))
+                    .await?)
+            };
             return Listing::new(context.format, COLUMNS)
                 .by_id(fetch, |one: &Member| one.id.into(), row)
                 .await;
         }
         MemberCommand::Show { member } => {
             let member = chain.member(&member.account(chain).await?).await?;
-            return context.format.print(&member, |member| fields(COLUMNS.iter().copied().zip(row(member))));
+            return context.format.print(&member, |member| {
+                fields(COLUMNS.iter().copied().zip(row(member)))
+            });
         }
         MemberCommand::Staff(command) => return staff(context, chain, command).await,
     };
-    let act = Act::SetStatus { account: args.member.account(chain).await?, status };
+    let act = Act::SetStatus {
+        account: args.member.account(chain).await?,
+        status,
+    };
     propose(context, chain, act.body(), &args.out).await
 }
 
 async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) -> Outcome {
     match command {
-        StaffCommand::Set { account, right, daily_limit, execute: args } => {
+        StaffCommand::Set {
+            account,
+            right,
+            daily_limit,
+            execute: args,
+        } => {
             let daily_limit = daily_limit.unwrap_or_default();
             let (right, daily_limit) = match right {
-                RightArg::Finance => (Right::Finance, parse_point(&daily_limit).map_err(Failure::usage)?),
+                RightArg::Finance => (
+                    Right::Finance,
+                    parse_point(&daily_limit).map_err(Failure::usage)?,
+                ),
                 RightArg::Rates => (Right::Rates, 0),
                 RightArg::Till => {
                     let decimals = chain.points(&args.key()?.account()).await?.decimals;
                     (Right::Till, parse_amount(&daily_limit, decimals)?)
                 }
             };
-            let act = Act::Delegate { account: account.checked(chain).await?, right, daily_limit };
+            let act = Act::Delegate {
+                account: account.checked(chain).await?,
+                right,
+                daily_limit,
+            };
             execute(context, chain, act.body(), &args).await
         }
-        StaffCommand::Rm { account, execute: args } => {
-            execute(context, chain, Act::Dismiss { account: account.checked(chain).await? }.body(), &args)
-                .await
+        StaffCommand::Rm {
+            account,
+            execute: args,
+        } => {
+            execute(
+                context,
+                chain,
+                Act::Dismiss {
+                    account: account.checked(chain).await?,
+                }
+                .body(),
+                &args,
+            )
+            .await
         }
         StaffCommand::Ls { merchant } => {
             let merchant = merchant.account(chain).await?;
-            let all: Vec<Staff> = chain.query_as("members", json!({ "staff": merchant })).await?;
+            let all: Vec<Staff> = chain
+                .query_as("members", json!({ "staff": merchant }))
+                .await?;
             let has_till = all.iter().any(|staff| staff.right == Right::Till);
-            let decimals = if has_till { chain.points(&merchant).await?.decimals } else { 0 };
+            let decimals = if has_till {
+                chain.points(&merchant).await?.decimals
+            } else {
+                0
+            };
             let today = wmall_runtime::clock::now_ms() / 86_400_000;
             let row = |staff: &Staff| {
                 let show = |units| {
-                    if staff.right == Right::Till { show_amount(units, decimals) } else { point(units) }
+                    if staff.right == Right::Till {
+                        show_amount(units, decimals)
+                    } else {
+                        point(units)
+                    }
                 };
                 let used = if staff.day == today { staff.used } else { 0 };
-                vec![staff.account.address(), name_of(staff.right), show(staff.daily_limit), show(used)]
+                vec![
+                    staff.account.address(),
+                    name_of(staff.right),
+                    show(staff.daily_limit),
+                    show(used),
+                ]
             };
             context.format.print(&all, |all| {
-                table(&["account", "right", "daily limit", "used today"], all.iter().map(row))
+                table(
+                    &["account", "right", "daily limit", "used today"],
+                    all.iter().map(row),
+                )
             })
         }
     }

@@ -18,7 +18,9 @@ impl std::str::FromStr for MerchantOf {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        parse_symbol(text).map(Self::Symbol).or_else(|_| parse_account(text).map(Self::Account))
+        parse_symbol(text)
+            .map(Self::Symbol)
+            .or_else(|_| parse_account(text).map(Self::Account))
     }
 }
 
@@ -45,7 +47,8 @@ pub(crate) async fn merchant_of(
         (Some(named), _) => named.account(chain).await,
         (None, Some(key)) => Ok(key.account()),
         (None, None) => {
-            Err(Failure::usage("no merchant is given").hint("add --merchant, or the merchant's --key"))
+            Err(Failure::usage("no merchant is given")
+                .hint("add --merchant, or the merchant's --key"))
         }
     }
 }
@@ -98,7 +101,11 @@ pub(crate) struct SecretArgs {
 
 impl SecretArgs {
     /// Returns the secret, if it is the one that the merchant's points were created with.
-    pub(crate) fn checked(&self, program: &Program, key: Option<&KeyFile>) -> Outcome<MemberSecret> {
+    pub(crate) fn checked(
+        &self,
+        program: &Program,
+        key: Option<&KeyFile>,
+    ) -> Outcome<MemberSecret> {
         self.given(key)?.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
             let why = match &self.member_secret {
                 Some(file) => format!("{} is not this merchant's member secret", file.display()),
@@ -114,7 +121,11 @@ impl SecretArgs {
 
     /// Returns the secret in the file, or else that of the key.
     pub(crate) fn given(&self, key: Option<&KeyFile>) -> Outcome<Option<MemberSecret>> {
-        let saved = self.member_secret.as_deref().map(MemberSecret::load).transpose();
+        let saved = self
+            .member_secret
+            .as_deref()
+            .map(MemberSecret::load)
+            .transpose();
         Ok(saved
             .map_err(|e| Failure::local("cannot load the member secret", &e))?
             .or(key.map(MemberSecret::of)))
@@ -122,7 +133,9 @@ impl SecretArgs {
 }
 
 pub(crate) fn parse_member(text: &str) -> Result<String, String> {
-    Ok(wmall_till::member_number(text)?.ok_or("this stands for no member")?.into())
+    Ok(wmall_till::member_number(text)?
+        .ok_or("this stands for no member")?
+        .into())
 }
 
 /// Parses an amount of POINT.
@@ -132,7 +145,9 @@ pub(crate) fn parse_point(text: &str) -> Result<u64, String> {
 
 /// Parses a percentage below 100 into basis points.
 pub(crate) fn parse_percent(text: &str) -> Result<u16, String> {
-    let bps = parse_amount(text.trim_end_matches('%'), 2).ok().filter(|bps| *bps < 10_000);
+    let bps = parse_amount(text.trim_end_matches('%'), 2)
+        .ok()
+        .filter(|bps| *bps < 10_000);
     bps.map(|bps| bps as u16)
         .ok_or_else(|| "write a percentage below 100 with at most two decimals, such as 0.5".into())
 }
@@ -141,5 +156,11 @@ pub(crate) fn parse_percent(text: &str) -> Result<u16, String> {
 pub(crate) fn point(units: impl Into<i128>) -> String {
     let units = units.into();
     let sign = if units < 0 { "-" } else { "" };
-    format!("{sign}{}", show_amount(units.unsigned_abs().try_into().unwrap_or(u64::MAX), POINT_DECIMALS))
+    format!(
+        "{sign}{}",
+        show_amount(
+            units.unsigned_abs().try_into().unwrap_or(u64::MAX),
+            POINT_DECIMALS
+        )
+    )
 }

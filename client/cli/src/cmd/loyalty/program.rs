@@ -70,7 +70,9 @@ pub(crate) enum PointsCommand {
         execute: ExecuteArgs,
     },
     /// Replace the member secret, and move all member numbers to the new one.
-    #[command(after_help = "wmall points rotate-secret members.txt --key shop.key -O member-2.secret")]
+    #[command(
+        after_help = "wmall points rotate-secret members.txt --key shop.key -O member-2.secret"
+    )]
     RotateSecret(super::secret::RotateArgs),
 }
 
@@ -83,9 +85,22 @@ struct ShownRate {
 }
 
 impl From<Posted> for ShownRate {
-    fn from(Posted { price, from_ms, until_ms }: Posted) -> Self {
-        let price = show_amount(price, PRICE_DECIMALS).trim_end_matches('0').trim_end_matches('.').into();
-        Self { price, from_ms, until_ms }
+    fn from(
+        Posted {
+            price,
+            from_ms,
+            until_ms,
+        }: Posted,
+    ) -> Self {
+        let price = show_amount(price, PRICE_DECIMALS)
+            .trim_end_matches('0')
+            .trim_end_matches('.')
+            .into();
+        Self {
+            price,
+            from_ms,
+            until_ms,
+        }
     }
 }
 
@@ -123,10 +138,20 @@ pub(crate) struct Shown {
 impl Shown {
     async fn of(
         chain: &ChainClient,
-        Program { merchant, asset, decimals, held, debt, .. }: Program,
+        Program {
+            merchant,
+            asset,
+            decimals,
+            held,
+            debt,
+            ..
+        }: Program,
     ) -> Outcome<Self> {
-        let (member, info, rate) =
-            tokio::try_join!(chain.member(&merchant), chain.asset(asset), chain.rate(&merchant))?;
+        let (member, info, rate) = tokio::try_join!(
+            chain.member(&merchant),
+            chain.asset(asset),
+            chain.rate(&merchant)
+        )?;
         let (deposit, liability) = tokio::try_join!(chain.deposit(&member), chain.cover(&member))?;
         let cover = liability.map_or(0, |liability| liability.cover);
         let now = wmall_runtime::clock::now_ms();
@@ -144,7 +169,10 @@ impl Shown {
             debt: show_amount(debt, decimals),
             rate: rate.map(|rate| rate.at(now).into()),
             is_stale: blocked.is_none() && rate.is_some_and(|rate| rate.at(now).until_ms <= now),
-            next_rate: rate.and_then(|rate| rate.next).filter(|next| next.from_ms > now).map(Into::into),
+            next_rate: rate
+                .and_then(|rate| rate.next)
+                .filter(|next| next.from_ms > now)
+                .map(Into::into),
             mode: rate.map(|rate| rate.mode),
             deposit: deposit.map(|deposit| point(deposit.open.closing)),
             required: deposit.map(|deposit| point(deposit.required.max(cover))),
@@ -156,22 +184,46 @@ impl Shown {
     }
 
     fn row(&self) -> Vec<String> {
-        let rate = self
-            .rate
-            .as_ref()
-            .map_or("-".into(), |rate| rate.price.clone() + if self.is_stale { " (stale)" } else { "" });
+        let rate = self.rate.as_ref().map_or("-".into(), |rate| {
+            rate.price.clone() + if self.is_stale { " (stale)" } else { "" }
+        });
         let mode = self.mode.map_or("-".into(), name_of);
-        let awards = if self.blocked.is_some() { "blocked" } else { "yes" };
-        vec![self.symbol.clone(), self.name.clone(), rate, mode, self.supply.clone(), awards.into()]
+        let awards = if self.blocked.is_some() {
+            "blocked"
+        } else {
+            "yes"
+        };
+        vec![
+            self.symbol.clone(),
+            self.name.clone(),
+            rate,
+            mode,
+            self.supply.clone(),
+            awards.into(),
+        ]
     }
 
     fn describe(&self) -> String {
-        let expiry = if self.is_stale { "stale since" } else { "valid until" };
-        let of_point = |amount: &Option<String>| amount.as_ref().map(|amount| format!("{amount} POINT"));
+        let expiry = if self.is_stale {
+            "stale since"
+        } else {
+            "valid until"
+        };
+        let of_point =
+            |amount: &Option<String>| amount.as_ref().map(|amount| format!("{amount} POINT"));
         let all = [
             ("symbol", Some(self.symbol.clone())),
-            ("merchant", Some(format!("{}, {}", self.name, self.merchant.address()))),
-            ("supply", Some(format!("{}, of which {} under member numbers", self.supply, self.held))),
+            (
+                "merchant",
+                Some(format!("{}, {}", self.name, self.merchant.address())),
+            ),
+            (
+                "supply",
+                Some(format!(
+                    "{}, of which {} under member numbers",
+                    self.supply, self.held
+                )),
+            ),
             ("debts", Some(self.debt.clone())),
             (
                 "rate",
@@ -188,59 +240,111 @@ impl Shown {
             ("fee mode", self.mode.map(name_of)),
             (
                 "pending",
-                self.liability.filter(|owed| owed.pending_s > 0 || owed.pending > 0).map(|owed| {
-                    format!(
-                        "{}; new awards wait {} s",
-                        show_amount(owed.pending, self.decimals),
-                        owed.pending_s
-                    )
-                }),
+                self.liability
+                    .filter(|owed| owed.pending_s > 0 || owed.pending > 0)
+                    .map(|owed| {
+                        format!(
+                            "{}; new awards wait {} s",
+                            show_amount(owed.pending, self.decimals),
+                            owed.pending_s
+                        )
+                    }),
             ),
-            ("liability", of_point(&self.liability.map(|owed| point(owed.value)))),
-            ("claims until", self.liability.and_then(|owed| owed.claim_until_ms).map(time)),
+            (
+                "liability",
+                of_point(&self.liability.map(|owed| point(owed.value))),
+            ),
+            (
+                "claims until",
+                self.liability
+                    .and_then(|owed| owed.claim_until_ms)
+                    .map(time),
+            ),
             ("deposit", of_point(&self.deposit)),
             ("required", of_point(&self.required)),
             ("excess", of_point(&self.excess)),
-            ("shortfall", self.cover_by_ms.map(|by| format!("must be covered by {}", time(by)))),
+            (
+                "shortfall",
+                self.cover_by_ms
+                    .map(|by| format!("must be covered by {}", time(by))),
+            ),
             ("no awards", self.blocked.clone()),
         ];
-        fields(all.into_iter().filter_map(|(name, value)| Some((name, value?))))
+        fields(
+            all.into_iter()
+                .filter_map(|(name, value)| Some((name, value?))),
+        )
     }
 }
 
 async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     let fetch = async |from| {
-        let page: Vec<Program> = chain.query_as("points", json!({ "programs": { "from": from } })).await?;
-        stream::iter(page).map(|program| Shown::of(chain, program)).buffered(4).try_collect().await
+        let page: Vec<Program> = chain
+            .query_as("points", json!({ "programs": { "from": from } }))
+            .await?;
+        stream::iter(page)
+            .map(|program| Shown::of(chain, program))
+            .buffered(4)
+            .try_collect()
+            .await
     };
     let columns = &["symbol", "merchant", "rate", "fee mode", "supply", "awards"];
-    Listing::new(context.format, columns).by_id(fetch, |shown: &Shown| shown.asset.into(), Shown::row).await
+    Listing::new(context.format, columns)
+        .by_id(fetch, |shown: &Shown| shown.asset.into(), Shown::row)
+        .await
 }
 
 pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
     match command {
-        PointsCommand::Create { symbol, name, decimals, execute: args } => {
+        PointsCommand::Create {
+            symbol,
+            name,
+            decimals,
+            execute: args,
+        } => {
             let name = name.unwrap_or_else(|| symbol.clone());
             let fingerprint = MemberSecret::of(&args.key()?).fingerprint();
             execute(
                 context,
                 &context.chain()?,
-                Act::Create { symbol, name, decimals, fingerprint }.body(),
+                Act::Create {
+                    symbol,
+                    name,
+                    decimals,
+                    fingerprint,
+                }
+                .body(),
                 &args,
             )
             .await
         }
-        PointsCommand::Pending { period, execute: args } => {
+        PointsCommand::Pending {
+            period,
+            execute: args,
+        } => {
             let seconds = period.as_secs().try_into().unwrap_or(u32::MAX);
-            execute(context, &context.chain()?, Act::SetPending { seconds }.body(), &args).await
+            execute(
+                context,
+                &context.chain()?,
+                Act::SetPending { seconds }.body(),
+                &args,
+            )
+            .await
         }
-        PointsCommand::RotateSecret(args) => super::secret::rotate(context, &context.chain()?, args).await,
+        PointsCommand::RotateSecret(args) => {
+            super::secret::rotate(context, &context.chain()?, args).await
+        }
         PointsCommand::Ls => list(context, &context.chain()?).await,
         PointsCommand::Show { merchant } => {
             let chain = context.chain()?;
-            context.format.print(&Shown::of(&chain, merchant.program(&chain).await?).await?, Shown::describe)
+            context.format.print(
+                &Shown::of(&chain, merchant.program(&chain).await?).await?,
+                Shown::describe,
+            )
         }
-        PointsCommand::Customer(command) => customers::run(context, &context.chain()?, command).await,
+        PointsCommand::Customer(command) => {
+            customers::run(context, &context.chain()?, command).await
+        }
         PointsCommand::Import(args) => till::import(context, args).await,
         PointsCommand::Connector(command) => connector::run(context, command).await,
         PointsCommand::Secret { sign, out } => {

@@ -37,7 +37,9 @@ pub(crate) enum ReserveCommand {
         out: DecisionFile,
     },
     /// Draft a council decision that accepts a merchant's points in the basket, or changes their terms.
-    #[command(after_help = "wmall reserve list TEA --ceiling 10000 --haircut 20 --out decision.bin")]
+    #[command(
+        after_help = "wmall reserve list TEA --ceiling 10000 --haircut 20 --out decision.bin"
+    )]
     List {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -130,7 +132,9 @@ pub(crate) enum ReserveCommand {
         execute: ExecuteArgs,
     },
     /// Draft a council decision that lowers a mistaken attestation.
-    #[command(after_help = "wmall reserve overrule $ACCOUNT --reference bank-4711 --amount 0 --out decision")]
+    #[command(
+        after_help = "wmall reserve overrule $ACCOUNT --reference bank-4711 --amount 0 --out decision"
+    )]
     Overrule {
         /// Address of the gateway.
         gateway: AccountId,
@@ -165,7 +169,9 @@ pub(crate) enum ReserveCommand {
         execute: ExecuteArgs,
     },
     /// Burn your POINT to cover what a liquidation has left unbacked.
-    #[command(after_help = "wmall reserve write-off TEA --amount 100 --reference loss-1 --key fund.key")]
+    #[command(
+        after_help = "wmall reserve write-off TEA --amount 100 --reference loss-1 --key fund.key"
+    )]
     WriteOff {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -181,11 +187,20 @@ pub(crate) enum ReserveCommand {
 }
 
 fn describe(backing: &Backing, labels: &Labels) -> String {
-    let gateway =
-        |gateway: &Gateway| vec![gateway.account.address(), point(gateway.attested), point(gateway.pending)];
+    let gateway = |gateway: &Gateway| {
+        vec![
+            gateway.account.address(),
+            point(gateway.attested),
+            point(gateway.pending),
+        ]
+    };
     let holding = |Valued { listing, value }: &Valued| {
         let haircut = show_amount(listing.haircut_bps.into(), 2);
-        let state = if *value < listing.minted { "underbacked" } else { "covered" };
+        let state = if *value < listing.minted {
+            "underbacked"
+        } else {
+            "covered"
+        };
         vec![
             labels.show(listing.asset, listing.points),
             point(*value),
@@ -195,13 +210,27 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
             state.into(),
         ]
     };
-    let totals = [("supply", backing.supply), ("money", backing.money), ("basket", backing.minted)];
+    let totals = [
+        ("supply", backing.supply),
+        ("money", backing.money),
+        ("basket", backing.minted),
+    ];
     format!(
         "{}\n{}\n\n{}",
         fields(totals.map(|(name, units)| (name, format!("{} POINT", point(units))))),
-        table(&["gateway", "attested", "being withdrawn"], backing.gateways.iter().map(gateway)),
         table(
-            &["in the basket", "value", "minted", "ceiling", "haircut", "state"],
+            &["gateway", "attested", "being withdrawn"],
+            backing.gateways.iter().map(gateway)
+        ),
+        table(
+            &[
+                "in the basket",
+                "value",
+                "minted",
+                "ceiling",
+                "haircut",
+                "state"
+            ],
             backing.basket.iter().map(holding)
         ),
     )
@@ -221,58 +250,180 @@ async fn withdrawals(
         if let Some(holder) = holder {
             query["holder"] = json!(holder);
         }
-        Ok(chain.query_as("reserve", json!({ "withdrawals": query })).await?)
+        Ok(chain
+            .query_as("reserve", json!({ "withdrawals": query }))
+            .await?)
     };
-    let row = |Withdrawal { id, units, fee, until_ms, reference, holder }: &Withdrawal| {
+    let row = |Withdrawal {
+                   id,
+                   units,
+                   fee,
+                   until_ms,
+                   reference,
+                   holder,
+               }: &Withdrawal| {
         let reference = reference.escape_debug().to_string();
-        vec![id.to_string(), point(*units), point(*fee), time(*until_ms), reference, holder.address()]
+        vec![
+            id.to_string(),
+            point(*units),
+            point(*fee),
+            time(*until_ms),
+            reference,
+            holder.address(),
+        ]
     };
     let columns = &["id", "amount", "fee", "deadline", "reference", "holder"];
-    Listing::new(context.format, columns).by_id(fetch, |open: &Withdrawal| open.id, row).await
+    Listing::new(context.format, columns)
+        .by_id(fetch, |open: &Withdrawal| open.id, row)
+        .await
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: ReserveCommand) -> Outcome {
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: ReserveCommand,
+) -> Outcome {
     let (act, args) = match command {
         ReserveCommand::Show => {
             let backing = chain.backing().await?;
-            let labels = Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
-            return context.format.print(&backing, |backing| describe(backing, &labels));
+            let labels =
+                Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
+            return context
+                .format
+                .print(&backing, |backing| describe(backing, &labels));
         }
         ReserveCommand::Open { symbol, out } => {
             return propose(context, chain, Act::Open { symbol }.body(), &out).await;
         }
-        ReserveCommand::List { merchant, ceiling, haircut, out } => {
-            let act = Act::List { merchant: merchant.account(chain).await?, ceiling, haircut_bps: haircut };
+        ReserveCommand::List {
+            merchant,
+            ceiling,
+            haircut,
+            out,
+        } => {
+            let act = Act::List {
+                merchant: merchant.account(chain).await?,
+                ceiling,
+                haircut_bps: haircut,
+            };
             return propose(context, chain, act.body(), &out).await;
         }
         ReserveCommand::Withdrawals { gateway, holder } => {
             return withdrawals(context, chain, gateway, holder).await;
         }
-        ReserveCommand::Attest { account, money: MoneyArgs { amount, reference, execute } } => {
-            (Act::Attest { to: account.checked(chain).await?, units: amount, reference }, execute)
+        ReserveCommand::Attest {
+            account,
+            money:
+                MoneyArgs {
+                    amount,
+                    reference,
+                    execute,
+                },
+        } => (
+            Act::Attest {
+                to: account.checked(chain).await?,
+                units: amount,
+                reference,
+            },
+            execute,
+        ),
+        ReserveCommand::Withdraw {
+            gateway,
+            money:
+                MoneyArgs {
+                    amount,
+                    reference,
+                    execute,
+                },
+        } => (
+            Act::Withdraw {
+                gateway: id_of(gateway)?,
+                units: amount,
+                reference,
+            },
+            execute,
+        ),
+        ReserveCommand::Correct {
+            gateway,
+            reference,
+            amount,
+            execute,
+        } => (
+            Act::Correct {
+                gateway,
+                reference,
+                units: amount,
+            },
+            execute,
+        ),
+        ReserveCommand::Overrule {
+            gateway,
+            reference,
+            amount,
+            out,
+        } => {
+            return propose(
+                context,
+                chain,
+                Act::Correct {
+                    gateway,
+                    reference,
+                    units: amount,
+                }
+                .body(),
+                &out,
+            )
+            .await;
         }
-        ReserveCommand::Withdraw { gateway, money: MoneyArgs { amount, reference, execute } } => {
-            (Act::Withdraw { gateway: id_of(gateway)?, units: amount, reference }, execute)
+        ReserveCommand::Move {
+            from,
+            to,
+            amount,
+            out,
+        } => {
+            return propose(
+                context,
+                chain,
+                Act::Move {
+                    from,
+                    to,
+                    units: amount,
+                }
+                .body(),
+                &out,
+            )
+            .await;
         }
-        ReserveCommand::Correct { gateway, reference, amount, execute } => {
-            (Act::Correct { gateway, reference, units: amount }, execute)
-        }
-        ReserveCommand::Overrule { gateway, reference, amount, out } => {
-            return propose(context, chain, Act::Correct { gateway, reference, units: amount }.body(), &out)
-                .await;
-        }
-        ReserveCommand::Move { from, to, amount, out } => {
-            return propose(context, chain, Act::Move { from, to, units: amount }.body(), &out).await;
-        }
-        ReserveCommand::Liquidate { merchant, execute } => {
-            (Act::Liquidate { merchant: merchant.account(chain).await? }, execute)
-        }
-        ReserveCommand::WriteOff { merchant, amount, reference, execute } => {
+        ReserveCommand::Liquidate { merchant, execute } => (
+            Act::Liquidate {
+                merchant: merchant.account(chain).await?,
+            },
+            execute,
+        ),
+        ReserveCommand::WriteOff {
+            merchant,
+            amount,
+            reference,
+            execute,
+        } => {
             let merchant = merchant.account(chain).await?;
-            (Act::WriteOff { merchant, units: amount, reference: reference.unwrap_or_default() }, execute)
+            (
+                Act::WriteOff {
+                    merchant,
+                    units: amount,
+                    reference: reference.unwrap_or_default(),
+                },
+                execute,
+            )
         }
-        ReserveCommand::Pay { withdrawal, execute } => (Act::Pay { withdrawal }, execute),
-        ReserveCommand::Decline { withdrawal, execute } => (Act::Decline { withdrawal }, execute),
+        ReserveCommand::Pay {
+            withdrawal,
+            execute,
+        } => (Act::Pay { withdrawal }, execute),
+        ReserveCommand::Decline {
+            withdrawal,
+            execute,
+        } => (Act::Decline { withdrawal }, execute),
         ReserveCommand::Mint { merchant, trade } => {
             return trade.run(context, chain, merchant, Trade::Mint).await;
         }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_api::MemberSecret;
-use wmall_chain_runtime::points::{Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals};
+use wmall_chain_runtime::points::{
+    Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals,
+};
 
 use super::merchant::{SecretArgs, parse_member};
 use crate::cmd::chain::prelude::*;
@@ -25,8 +27,10 @@ pub(crate) struct RotateArgs {
 fn read_numbers(file: &Path) -> Outcome<BTreeSet<String>> {
     let text = wmall_runtime::text::read(file)
         .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
-    let lines =
-        text.split(['\n', '\r']).map(|line| line.trim().trim_matches('"')).filter(|line| !line.is_empty());
+    let lines = text
+        .split(['\n', '\r'])
+        .map(|line| line.trim().trim_matches('"'))
+        .filter(|line| !line.is_empty());
     lines
         .map(|line| {
             parse_member(line).map_err(|why| {
@@ -40,8 +44,9 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     let key = load(&args.sign.key)?;
     let numbers = read_numbers(&args.members)?;
     let program = chain.points(&key.account()).await?;
-    let failed =
-        |error: &dyn std::error::Error| Failure::local("cannot use the file of the new secret", error);
+    let failed = |error: &dyn std::error::Error| {
+        Failure::local("cannot use the file of the new secret", error)
+    };
     let new = match args.out.exists() {
         true => MemberSecret::load(&args.out).map_err(|error| failed(&error))?,
         false => MemberSecret::of(&KeyFile::generate().map_err(|error| failed(&error))?),
@@ -53,15 +58,27 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     if old.fingerprint() == new.fingerprint() {
         return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
     }
-    let moves =
-        Vec::from_iter(numbers.iter().map(|number| (old.exact_member(number), new.exact_member(number))));
+    let moves = Vec::from_iter(
+        numbers
+            .iter()
+            .map(|number| (old.exact_member(number), new.exact_member(number))),
+    );
     if !args.out.exists() {
         new.save(&args.out).map_err(|error| failed(&error))?;
     }
-    for batch in moves.chunks(MAX_ENTRIES).chain(moves.is_empty().then_some(&[][..])) {
+    for batch in moves
+        .chunks(MAX_ENTRIES)
+        .chain(moves.is_empty().then_some(&[][..]))
+    {
         chain
             .planner(&key)
-            .run(Act::Rekey { fingerprint: new.fingerprint(), moves: batch.to_vec() }.body())
+            .run(
+                Act::Rekey {
+                    fingerprint: new.fingerprint(),
+                    moves: batch.to_vec(),
+                }
+                .body(),
+            )
             .await?;
     }
     check_all_moved(chain, &key.account(), moves.iter().map(|(_, id)| *id)).await?;
@@ -82,12 +99,18 @@ async fn check_all_moved(
 ) -> Outcome {
     let program = chain.points(merchant).await?;
     let mut held = program.held;
-    let mut rest =
-        chain.table_entry(&MEMBER_TOTALS, &MemberTotals::position(program.asset)).await?.unwrap_or_default();
+    let mut rest = chain
+        .table_entry(&MEMBER_TOTALS, &MemberTotals::position(program.asset))
+        .await?
+        .unwrap_or_default();
     let has_pending = rest.pending > 0;
     let read = async |id| -> Outcome<_> {
         let customer = Customer::Member(id);
-        let pending = if has_pending { chain.pending_points(program.asset, &customer).await? } else { 0 };
+        let pending = if has_pending {
+            chain.pending_points(program.asset, &customer).await?
+        } else {
+            0
+        };
         Ok((chain.card(program.asset, &customer).await?, pending))
     };
     let mut cards = stream::iter(moved).map(|id| Box::pin(read(id))).buffered(8);
@@ -111,7 +134,10 @@ async fn check_all_moved(
     if missing.is_empty() {
         return Ok(());
     }
-    let why = format!("{} are under member numbers that the file does not list", missing.join(" and "));
+    let why = format!(
+        "{} are under member numbers that the file does not list",
+        missing.join(" and ")
+    );
     Err(Failure::check("not_found", why).hint(
         "the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
          during the command can also cause this",

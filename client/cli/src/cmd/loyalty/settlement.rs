@@ -140,13 +140,21 @@ fn proof_path(file: &Path) -> PathBuf {
 
 /// Renders a statement in the format that the file's name calls for.
 fn render(file: &Path, shown: &Shown) -> Outcome<Vec<u8>> {
-    let rendered = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+    let rendered = match file
+        .extension()
+        .unwrap_or_default()
+        .to_ascii_lowercase()
+        .to_str()
+    {
         Some("csv") => shown.csv(),
-        Some("json") => {
-            serde_json::to_string_pretty(shown).map(|text| (text + "\n").into_bytes()).map_err(Into::into)
-        }
+        Some("json") => serde_json::to_string_pretty(shown)
+            .map(|text| (text + "\n").into_bytes())
+            .map_err(Into::into),
         _ => {
-            return Err(Failure::usage(format!("the name {} does not end in .csv or .json", file.display())));
+            return Err(Failure::usage(format!(
+                "the name {} does not end in .csv or .json",
+                file.display()
+            )));
         }
     };
     rendered.map_err(|e| Failure::local("cannot format the statement", &e))
@@ -168,10 +176,16 @@ async fn export(
             open.number,
             time(open.until_ms)
         );
-        return Err(Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint));
+        return Err(
+            Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint),
+        );
     }
     let proof = chain.statement_proof(&member, period).await?;
-    let of_points = if with_points { chain.liability_proof(&member, period).await? } else { None };
+    let of_points = if with_points {
+        chain.liability_proof(&member, period).await?
+    } else {
+        None
+    };
     let content = render(out, &proven(chain.genesis(), &proof, of_points.as_ref())?.0)?;
     if out.is_file() && !proof_path(out).exists() {
         return Err(Failure::usage(format!(
@@ -181,7 +195,12 @@ async fn export(
     }
     replace(
         &proof_path(out),
-        &[PROOF, &encode(&proof), &of_points.as_ref().map(encode).unwrap_or_default()].concat(),
+        &[
+            PROOF,
+            &encode(&proof),
+            &of_points.as_ref().map(encode).unwrap_or_default(),
+        ]
+        .concat(),
     )?;
     replace(out, &content)?;
     context.confirm(format!(
@@ -194,9 +213,9 @@ async fn export(
 
 fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     let genesis = match genesis {
-        Some(directory) => {
-            GenesisFiles::new(&directory).load().map_err(|e| Failure::bad_config(&directory, &e))?
-        }
+        Some(directory) => GenesisFiles::new(&directory)
+            .load()
+            .map_err(|e| Failure::bad_config(&directory, &e))?,
         None => context
             .chain()
             .map_err(|failure| failure.hint("name the genesis with --genesis"))?
@@ -206,16 +225,26 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     let corrupt = |why: String| {
         Failure::check("corrupt", why).hint("get the original files, or export the statement again")
     };
-    let with_points = |bytes: &[u8]| decode(bytes).ok().map(|(proof, of_points)| (proof, Some(of_points)));
+    let with_points = |bytes: &[u8]| {
+        decode(bytes)
+            .ok()
+            .map(|(proof, of_points)| (proof, Some(of_points)))
+    };
     let proof: Option<(StatementProof, Option<StatementProof>)> = read(&proof_path(file))?
         .strip_prefix(PROOF)
         .and_then(|bytes| with_points(bytes).or_else(|| Some((decode(bytes).ok()?, None))));
-    let (proof, of_points) =
-        proof.ok_or_else(|| corrupt(format!("{} is not a statement's proof", proof_path(file).display())))?;
+    let (proof, of_points) = proof.ok_or_else(|| {
+        corrupt(format!(
+            "{} is not a statement's proof",
+            proof_path(file).display()
+        ))
+    })?;
     let (shown, height) = proven(&genesis, &proof, of_points.as_ref())
         .map_err(|error| corrupt(format!("the proof is not valid for this chain: {error}")))?;
 
-    let expected = String::from_utf8_lossy(&render(file, &shown)?).trim_start_matches('\u{feff}').to_string();
+    let expected = String::from_utf8_lossy(&render(file, &shown)?)
+        .trim_start_matches('\u{feff}')
+        .to_string();
     let found = wmall_runtime::text::read(file)
         .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
     let as_json = |text: &str| serde_json::from_str::<Value>(text).ok();
@@ -239,7 +268,12 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
     let (act, args) = match command {
         SettlementCommand::Verify { .. } => return Ok(()),
         SettlementCommand::Ls { merchant } => return list(context, chain, &merchant).await,
-        SettlementCommand::Export { merchant, period, out, points } => {
+        SettlementCommand::Export {
+            merchant,
+            period,
+            out,
+            points,
+        } => {
             return export(context, chain, &merchant, period, points, &out).await;
         }
         SettlementCommand::Show { merchant, period } => {
@@ -256,8 +290,9 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                 }
                 None => {
                     // Only the merchant may see its shop's lines before the period closes.
-                    let sales =
-                        chain.query_as::<Vec<Line>>("settlement", json!({ "sales": member.account })).await;
+                    let sales = chain
+                        .query_as::<Vec<Line>>("settlement", json!({ "sales": member.account }))
+                        .await;
                     open.lines.extend(sales.unwrap_or_default());
                     Shown::from(&open).with(chain.liability(&member).await.ok().flatten())
                 }
@@ -269,26 +304,74 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             let row = |(shown, statement): (&Shown, &Statement)| {
                 [shown.row(), vec![statement.period.merchant.address()]].concat()
             };
-            return context.format.print(&Vec::from_iter(open.iter().map(Shown::from)), |all| {
-                table(&[Shown::COLUMNS, &["account"]].concat(), all.iter().zip(&open).map(row))
-            });
+            return context
+                .format
+                .print(&Vec::from_iter(open.iter().map(Shown::from)), |all| {
+                    table(
+                        &[Shown::COLUMNS, &["account"]].concat(),
+                        all.iter().zip(&open).map(row),
+                    )
+                });
         }
-        SettlementCommand::Deposit(MoveArgs { amount, reference, acting }) => {
+        SettlementCommand::Deposit(MoveArgs {
+            amount,
+            reference,
+            acting,
+        }) => {
             let merchant = acting.merchant(chain).await?;
             let reference = reference.unwrap_or_default();
-            (Act::Deposit { merchant, units: amount, reference }, acting.execute)
+            (
+                Act::Deposit {
+                    merchant,
+                    units: amount,
+                    reference,
+                },
+                acting.execute,
+            )
         }
-        SettlementCommand::Withdraw(MoveArgs { amount, reference, acting }) => {
+        SettlementCommand::Withdraw(MoveArgs {
+            amount,
+            reference,
+            acting,
+        }) => {
             let merchant = acting.merchant(chain).await?;
             let reference = reference.unwrap_or_default();
-            (Act::Withdraw { merchant, units: amount, reference }, acting.execute)
+            (
+                Act::Withdraw {
+                    merchant,
+                    units: amount,
+                    reference,
+                },
+                acting.execute,
+            )
         }
-        SettlementCommand::Dispute { period, reason, acting } => {
-            (Act::Dispute { merchant: acting.merchant(chain).await?, period, reason }, acting.execute)
-        }
-        SettlementCommand::Rule { merchant, period, refund, reason, execute } => {
-            (Act::Rule { merchant: merchant.account(chain).await?, period, refund, reason }, execute)
-        }
+        SettlementCommand::Dispute {
+            period,
+            reason,
+            acting,
+        } => (
+            Act::Dispute {
+                merchant: acting.merchant(chain).await?,
+                period,
+                reason,
+            },
+            acting.execute,
+        ),
+        SettlementCommand::Rule {
+            merchant,
+            period,
+            refund,
+            reason,
+            execute,
+        } => (
+            Act::Rule {
+                merchant: merchant.account(chain).await?,
+                period,
+                refund,
+                reason,
+            },
+            execute,
+        ),
     };
     execute(context, chain, act.body(), &args).await
 }
@@ -300,6 +383,8 @@ fn proven(
     of_points: Option<&StatementProof>,
 ) -> Result<(Shown, u64), wmall_client::ChainError> {
     let (statement, height) = proof.verify(genesis)?;
-    let liability = of_points.map(|of_points| proof.verify_liability(genesis, of_points)).transpose()?;
+    let liability = of_points
+        .map(|of_points| proof.verify_liability(genesis, of_points))
+        .transpose()?;
     Ok((Shown::from(&statement).with(liability), height))
 }

@@ -79,7 +79,16 @@ impl From<&Period> for Shown {
 }
 
 impl From<&Statement> for Shown {
-    fn from(Statement { period, hash, pay_at_ms, dispute, ruling, paid }: &Statement) -> Self {
+    fn from(
+        Statement {
+            period,
+            hash,
+            pay_at_ms,
+            dispute,
+            ruling,
+            paid,
+        }: &Statement,
+    ) -> Self {
         Self {
             state: if paid.is_some() {
                 "paid"
@@ -100,10 +109,13 @@ impl From<&Statement> for Shown {
 }
 
 impl Shown {
-    pub(crate) const COLUMNS: &[&str] = &["merchant", "period", "from", "until", "net", "state", "dispute"];
+    pub(crate) const COLUMNS: &[&str] = &[
+        "merchant", "period", "from", "until", "net", "state", "dispute",
+    ];
 
     pub(crate) fn row(&self) -> Vec<String> {
-        let [name, dispute] = [&self.name, self.dispute.as_deref().unwrap_or_default()].map(printable);
+        let [name, dispute] =
+            [&self.name, self.dispute.as_deref().unwrap_or_default()].map(printable);
         vec![
             name,
             self.period.to_string(),
@@ -118,16 +130,23 @@ impl Shown {
     /// Returns the item, count and amount of each row of figures.
     fn figures(&self) -> impl Iterator<Item = Vec<String>> {
         let total = |item: &str, amount: &String| vec![item.into(), String::new(), amount.clone()];
-        let lines = self
-            .lines
-            .iter()
-            .map(|line| vec![name_of(line.kind), line.count.to_string(), line.amount.clone()]);
+        let lines = self.lines.iter().map(|line| {
+            vec![
+                name_of(line.kind),
+                line.count.to_string(),
+                line.amount.clone(),
+            ]
+        });
         let outcome = [("refunded", &self.refund), ("paid", &self.paid)]
             .map(|(item, amount)| Some(total(item, amount.as_ref()?)));
         let totals = [total("closing", &self.closing), total("net", &self.net)]
             .into_iter()
             .chain(outcome.into_iter().flatten());
-        [total("opening", &self.opening)].into_iter().chain(lines).chain(totals).chain(self.points())
+        [total("opening", &self.opening)]
+            .into_iter()
+            .chain(lines)
+            .chain(totals)
+            .chain(self.points())
     }
 
     fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
@@ -138,13 +157,25 @@ impl Shown {
             ("dispute", self.dispute.clone()),
             ("ruling", self.ruling.clone()),
         ];
-        all.into_iter().filter_map(|(name, text)| Some((name, text?)))
+        all.into_iter()
+            .filter_map(|(name, text)| Some((name, text?)))
     }
 
     pub(crate) fn describe(&self) -> String {
         let head = [
-            ("merchant", format!("{}, {}", self.name, self.merchant.address())),
-            ("period", format!("{}, from {} until {}", self.period, time(self.from_ms), time(self.until_ms))),
+            (
+                "merchant",
+                format!("{}, {}", self.name, self.merchant.address()),
+            ),
+            (
+                "period",
+                format!(
+                    "{}, from {} until {}",
+                    self.period,
+                    time(self.from_ms),
+                    time(self.until_ms)
+                ),
+            ),
         ];
         fields(head.into_iter().chain(self.notes()))
             + "\n"
@@ -153,7 +184,9 @@ impl Shown {
 
     pub(crate) fn csv(&self) -> std::io::Result<Vec<u8>> {
         let mut out = spreadsheet();
-        out.write_record(["merchant", "name", "period", "from", "until", "item", "count", "amount", "text"])?;
+        out.write_record([
+            "merchant", "name", "period", "from", "until", "item", "count", "amount", "text",
+        ])?;
         let start = [
             self.merchant.address(),
             inert(&self.name),
@@ -161,9 +194,12 @@ impl Shown {
             time(self.from_ms),
             time(self.until_ms),
         ];
-        let figures = self.figures().map(|row| [row, vec![String::new()]].concat());
+        let figures = self
+            .figures()
+            .map(|row| [row, vec![String::new()]].concat());
         for row in figures.chain(
-            self.notes().map(|(item, text)| vec![item.into(), String::new(), String::new(), inert(&text)]),
+            self.notes()
+                .map(|(item, text)| vec![item.into(), String::new(), String::new(), inert(&text)]),
         ) {
             out.write_record(start.iter().chain(&row))?;
         }
@@ -176,7 +212,9 @@ impl Shown {
 
     /// Returns the rows of the points: their smallest units as the count, and then their value.
     fn points(&self) -> Vec<Vec<String>> {
-        let Some(owed) = self.liability else { return Vec::new() };
+        let Some(owed) = self.liability else {
+            return Vec::new();
+        };
         let units = owed
             .movements()
             .map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);

@@ -5,8 +5,8 @@ use std::io::Read;
 use wmall_chain_runtime::result_code;
 use wmall_client::{MallError, RecordError, Recording};
 use wmall_till::{
-    Columns, DecimalMark, Encoding, Export, ExportOptions, FileOptions, Findings, Lines, Per, Profile, Till,
-    TillError, Totals,
+    Columns, DecimalMark, Encoding, Export, ExportOptions, FileOptions, Findings, Lines, Per,
+    Profile, Till, TillError, Totals,
 };
 
 use super::merchant::{MerchantOf, SecretArgs, program_of};
@@ -28,8 +28,10 @@ pub(crate) struct SourceArgs {
 impl SourceArgs {
     pub(super) fn profile(&self) -> Outcome<Profile> {
         let name = self.profile.display().to_string();
-        let text = Profile::built_in(&name)
-            .map_or_else(|| wmall_runtime::text::read(&self.profile), |text| Ok(text.into()));
+        let text = Profile::built_in(&name).map_or_else(
+            || wmall_runtime::text::read(&self.profile),
+            |text| Ok(text.into()),
+        );
         text.map_err(|why| why.to_string()).and_then(|text| text.parse()).map_err(|why| {
     Failure::check("bad_config", format!("the profile {name} cannot be used: {}", why.trim_end()))
       .hint("name woocommerce, shopify or square, or start a file with `wmall points connector profile default`")
@@ -77,12 +79,18 @@ pub(crate) struct TillArgs {
 impl TillArgs {
     pub(super) async fn till(&self, context: &Context) -> Outcome<Till> {
         let missing = || {
-            Failure::usage("no key is given").hint("add --key with the key file of the merchant or its till")
+            Failure::usage("no key is given")
+                .hint("add --key with the key file of the merchant or its till")
         };
         let key = load(self.key.as_deref().ok_or_else(missing)?)?;
         let chain = context.chain()?;
         let program = program_of(&chain, self.merchant.as_ref(), Some(&key)).await?;
-        Ok(Till { secret: self.secret.checked(&program, Some(&key))?, chain: chain.into(), key, program })
+        Ok(Till {
+            secret: self.secret.checked(&program, Some(&key))?,
+            chain: chain.into(),
+            key,
+            program,
+        })
     }
 }
 
@@ -98,7 +106,11 @@ pub(crate) enum Mark {
 
 impl From<Mark> for DecimalMark {
     fn from(mark: Mark) -> Self {
-        if matches!(mark, Mark::Point) { Self::Point } else { Self::Comma }
+        if matches!(mark, Mark::Point) {
+            Self::Point
+        } else {
+            Self::Comma
+        }
     }
 }
 
@@ -156,7 +168,9 @@ impl Imported {
             points_reversed,
         } = self.totals;
         let sent = match self.recorded.zip(self.already_recorded) {
-            Some((recorded, before)) => format!("recorded now: {recorded}; recorded before: {before}"),
+            Some((recorded, before)) => {
+                format!("recorded now: {recorded}; recorded before: {before}")
+            }
             None => format!("{}dry run: nothing was sent", preview(&self.findings)),
         };
         let not_paid = self.not_paid;
@@ -179,16 +193,31 @@ pub(crate) fn failure(file: &Path, error: TillError) -> Failure {
         TillError::Invalid { hint, .. } => {
             Failure::check("invalid_file", format!("{why}; nothing was sent")).hint(hint)
         }
-        TillError::Conflict { .. } => Failure::check("reference_used", why)
-            .hint("use the --per and --columns of the first import, or give the row a new reference"),
-        TillError::Ledger { source: RecordError::Chain(error), .. } => Failure::from(error).hint(AGAIN),
+        TillError::Conflict { .. } => Failure::check("reference_used", why).hint(
+            "use the --per and --columns of the first import, or give the row a new reference",
+        ),
+        TillError::Ledger {
+            source: RecordError::Chain(error),
+            ..
+        } => Failure::from(error).hint(AGAIN),
         TillError::Ledger { source, .. } => {
-            let code = if let RecordError::Rejected { code, .. } = source { code } else { 0 };
+            let code = if let RecordError::Rejected { code, .. } = source {
+                code
+            } else {
+                0
+            };
             Failure::of_result(code, why).hint(format!("{}; then {AGAIN}", result_code(code).hint))
         }
-        TillError::Listing { source: MallError::Send(failed), .. } => Failure::from(failed.error).hint(AGAIN),
+        TillError::Listing {
+            source: MallError::Send(failed),
+            ..
+        } => Failure::from(failed.error).hint(AGAIN),
         TillError::Listing { source, .. } => {
-            let code = if let MallError::Rejected { code, .. } = source { code } else { 0 };
+            let code = if let MallError::Rejected { code, .. } = source {
+                code
+            } else {
+                0
+            };
             Failure::of_result(code, why).hint(format!("{}; then {AGAIN}", result_code(code).hint))
         }
         TillError::Store { source, .. } => Failure::from(source),
@@ -202,7 +231,11 @@ pub(crate) fn preview(findings: &Findings) -> String {
     format!(
         "read as {}{}\n{rows}",
         findings.encoding.unwrap_or("xlsx"),
-        if rows.is_empty() { "" } else { ", starting with:" }
+        if rows.is_empty() {
+            ""
+        } else {
+            ", starting with:"
+        }
     )
 }
 
@@ -211,15 +244,31 @@ pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outc
     let bad = &findings.bad_rows;
     // With JSON, a failure is the only text on stderr.
     if bad.count == 0 || context.format != crate::format::Format::Json {
-        findings.warnings.iter().for_each(|warning| context.confirm(format!("warning: {warning}")));
+        findings
+            .warnings
+            .iter()
+            .for_each(|warning| context.confirm(format!("warning: {warning}")));
     }
-    let Some(first) = bad.rows.first() else { return Ok(()) };
-    let outcome = if first.result.is_some() { "all other rows are recorded" } else { "nothing was sent" };
-    let rows =
-        Vec::from_iter(bad.rows.iter().map(|row| format!("line {}: {}", row.line, row.reason))).join("\n  ");
+    let Some(first) = bad.rows.first() else {
+        return Ok(());
+    };
+    let outcome = if first.result.is_some() {
+        "all other rows are recorded"
+    } else {
+        "nothing was sent"
+    };
+    let rows = Vec::from_iter(
+        bad.rows
+            .iter()
+            .map(|row| format!("line {}: {}", row.line, row.reason)),
+    )
+    .join("\n  ");
     let why = match bad.count {
         1 => format!("{}, {rows}; {outcome}", file.display()),
-        count => format!("{} has {count} bad rows; {outcome}\n  {rows}", file.display()),
+        count => format!(
+            "{} has {count} bad rows; {outcome}\n  {rows}",
+            file.display()
+        ),
     };
     let hints = std::collections::BTreeSet::from_iter(bad.rows.iter().map(|row| row.hint));
     let failure = match first.result {
@@ -246,7 +295,10 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     options.lines = args.lines;
     options.file = args.format.options();
     let mut export = Export::inspect(input, &options, args.source.per).map_err(failed)?;
-    if args.dry_run && export.findings.bad_rows.count > 0 && context.format != crate::format::Format::Json {
+    if args.dry_run
+        && export.findings.bad_rows.count > 0
+        && context.format != crate::format::Format::Json
+    {
         context.confirm(format!(
             "{}ignored columns: {:?}",
             preview(&export.findings),
@@ -264,8 +316,11 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         if context.quiet {
             bar.set_draw_target(indicatif::ProgressDrawTarget::hidden());
         }
-        let result =
-            export.record(&till, |done: Recording| bar.set_position(done.recorded + done.repeated)).await;
+        let result = export
+            .record(&till, |done: Recording| {
+                bar.set_position(done.recorded + done.repeated)
+            })
+            .await;
         bar.finish_and_clear();
         let (recording, rejected) = result.map_err(failed)?;
         export.findings.bad_rows = rejected;
@@ -273,9 +328,21 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         sent = Some(recording);
     }
     let (recorded, already_recorded) = sent.map(|sent| (sent.recorded, sent.repeated)).unzip();
-    let Export { findings, ignored_columns, not_paid, .. } = export;
+    let Export {
+        findings,
+        ignored_columns,
+        not_paid,
+        ..
+    } = export;
     context.format.print(
-        &Imported { totals, recorded, already_recorded, not_paid, ignored_columns, findings },
+        &Imported {
+            totals,
+            recorded,
+            already_recorded,
+            not_paid,
+            ignored_columns,
+            findings,
+        },
         Imported::describe,
     )
 }

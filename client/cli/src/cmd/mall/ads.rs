@@ -59,14 +59,28 @@ fn rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
         };
         let target = printable(&auction.target.to_string());
         let period = [auction.from_ms, auction.until_ms].map(time);
-        [&[target][..], &period, &[bid.merchant.address(), bid.product.to_string(), wmall(bid.units), state]]
-            .concat()
+        [
+            &[target][..],
+            &period,
+            &[
+                bid.merchant.address(),
+                bid.product.to_string(),
+                wmall(bid.units),
+                state,
+            ],
+        ]
+        .concat()
     })
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsCommand) -> Outcome {
     let query = match command {
-        AdsCommand::Bid { product, target, amount, acting } => {
+        AdsCommand::Bid {
+            product,
+            target,
+            amount,
+            acting,
+        } => {
             let act = Act::Bid {
                 merchant: acting.merchant(chain).await?,
                 target: target.into(),
@@ -79,6 +93,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsComm
         AdsCommand::Ls { merchant } => Query::Bids(merchant.account(chain).await?),
     };
     let all: Vec<Auction> = chain.mall(query).await?;
-    let columns = ["target", "from", "until", "merchant", "product", "bid", "state"];
-    context.format.print(&all, |all| table(&columns, all.iter().flat_map(rows)))
+    let columns = [
+        "target", "from", "until", "merchant", "product", "bid", "state",
+    ];
+    context
+        .format
+        .print(&all, |all| table(&columns, all.iter().flat_map(rows)))
 }

@@ -26,10 +26,20 @@ pub(crate) struct PlaceArgs {
     #[arg(long, value_name = "FILE")]
     address: Option<PathBuf>,
     /// The delivery method, from `wmall mall policy show`. [default: the shop's first]
-    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
     delivery: String,
     /// The code of a coupon.
-    #[arg(long, value_name = "CODE", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "CODE",
+        default_value = "",
+        hide_default_value = true
+    )]
     coupon: String,
     #[command(flatten)]
     mailbox: MailboxArgs,
@@ -37,7 +47,12 @@ pub(crate) struct PlaceArgs {
     #[arg(long, value_name = "ACCOUNT")]
     referrer: Option<Recipient>,
     /// Your own id for the order. It counts once, so running the command again is safe.
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "TEXT",
+        default_value = "",
+        hide_default_value = true
+    )]
     reference: String,
     #[command(flatten)]
     execute: ExecuteArgs,
@@ -45,7 +60,11 @@ pub(crate) struct PlaceArgs {
 
 pub(super) fn parse_units(text: &str) -> Result<Units, String> {
     let (sku, quantity) = text.rsplit_once('=').unwrap_or((text, "1"));
-    let quantity = quantity.trim().parse().ok().filter(|quantity| *quantity > 0);
+    let quantity = quantity
+        .trim()
+        .parse()
+        .ok()
+        .filter(|quantity| *quantity > 0);
     Ok(Units {
         sku: sku.trim().into(),
         quantity: quantity.ok_or("write a SKU, or a SKU and a whole number such as MUG=2")?,
@@ -61,8 +80,15 @@ async fn conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
     let (symbol, points) = text
         .split_once('=')
         .ok_or_else(|| Failure::usage("write --convert SYMBOL=POINTS, such as TEA=500"))?;
-    let program = symbol.parse::<MerchantOf>().map_err(Failure::usage)?.program(chain).await?;
-    Ok(PayWith { merchant: program.merchant, units: Some(parse_amount(points, program.decimals)?) })
+    let program = symbol
+        .parse::<MerchantOf>()
+        .map_err(Failure::usage)?
+        .program(chain)
+        .await?;
+    Ok(PayWith {
+        merchant: program.merchant,
+        units: Some(parse_amount(points, program.decimals)?),
+    })
 }
 
 pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArgs) -> Outcome {
@@ -70,7 +96,10 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
     let shop = chain.shop(&args.shop.account(chain).await?).await?;
     let mut choices = Checkout::default();
     choices.lines = args.lines;
-    choices.choices = Choices { method: args.delivery, coupon: args.coupon };
+    choices.choices = Choices {
+        method: args.delivery,
+        coupon: args.coupon,
+    };
     choices.max_total = args.max_total;
     choices.reference = args.reference;
     for text in &args.convert {
@@ -96,7 +125,8 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
             }
             None => context.connect().await?.put_address(&sealed).await?,
         }
-    } else if !order.is_repeat && order.is_shipped() && !order.shop.terms.address_bucket.is_empty() {
+    } else if !order.is_repeat && order.is_shipped() && !order.shop.terms.address_bucket.is_empty()
+    {
         context.confirm("warning: the shop delivers, but this order has no --address");
     } else if !order.is_repeat && !order.is_shipped() && args.address.is_some() {
         context.confirm("note: a pick-up or a service needs no address, so yours is not sent");

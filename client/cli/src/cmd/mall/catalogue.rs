@@ -29,7 +29,12 @@ pub(crate) struct ImportArgs {
     #[arg(long)]
     dry_run: bool,
     /// Key file of the merchant, or of its finance staff.
-    #[arg(long, value_name = "FILE", env = "WMALL_KEY", required_unless_present = "dry_run")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "WMALL_KEY",
+        required_unless_present = "dry_run"
+    )]
     key: Option<PathBuf>,
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
@@ -65,22 +70,47 @@ pub(crate) struct Imported {
 
 impl Imported {
     fn describe(&self) -> String {
-        let CatalogueTotals { variants, duplicates, skipped, stock, stock_value, ignored_columns } =
-            &self.totals;
-        let products =
-            self.products.map_or("dry run: nothing was sent".into(), |Updated { changed, unchanged }| {
+        let CatalogueTotals {
+            variants,
+            duplicates,
+            skipped,
+            stock,
+            stock_value,
+            ignored_columns,
+        } = &self.totals;
+        let products = self.products.map_or(
+            "dry run: nothing was sent".into(),
+            |Updated { changed, unchanged }| {
                 format!("{changed} added or changed, {unchanged} unchanged")
-            });
-        let ignored = (!ignored_columns.is_empty())
-            .then(|| ("ignored", format!("the columns {}", ignored_columns.join(", "))));
+            },
+        );
+        let ignored = (!ignored_columns.is_empty()).then(|| {
+            (
+                "ignored",
+                format!("the columns {}", ignored_columns.join(", ")),
+            )
+        });
         let all = [
-            Some(("variants", format!("{variants}, and {duplicates} repeated rows"))),
-            (*stock > 0).then(|| ("stock", format!("{stock} units, worth {} POINT", point(*stock_value)))),
+            Some((
+                "variants",
+                format!("{variants}, and {duplicates} repeated rows"),
+            )),
+            (*stock > 0).then(|| {
+                (
+                    "stock",
+                    format!("{stock} units, worth {} POINT", point(*stock_value)),
+                )
+            }),
             Some(("products", products)),
             ignored,
-            (!skipped.is_empty()).then(|| ("skipped", "the rows with a spreadsheet's totals".into())),
+            (!skipped.is_empty())
+                .then(|| ("skipped", "the rows with a spreadsheet's totals".into())),
         ];
-        let preview = if self.products.is_none() { preview(&self.findings) } else { String::new() };
+        let preview = if self.products.is_none() {
+            preview(&self.findings)
+        } else {
+            String::new()
+        };
         preview + &fields(all.into_iter().flatten())
     }
 }
@@ -95,7 +125,9 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         directory,
     );
     let catalogue = read.map_err(failed)?;
-    if args.dry_run && catalogue.findings.bad_rows.count > 0 && context.format != crate::format::Format::Json
+    if args.dry_run
+        && catalogue.findings.bad_rows.count > 0
+        && context.format != crate::format::Format::Json
     {
         context.confirm(preview(&catalogue.findings));
     }
@@ -107,46 +139,85 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         let merchant = merchant_of(&chain, args.merchant.as_ref(), Some(&key)).await?;
         if chain.table_entry(&SHOPS, &merchant).await?.is_none() {
             let hint = "the merchant runs `wmall mall open`, and its staff add --merchant";
-            return Err(Failure::check("not_found", format!("{} has no shop", merchant.address())).hint(hint));
+            return Err(
+                Failure::check("not_found", format!("{} has no shop", merchant.address()))
+                    .hint(hint),
+            );
         }
         let store = match args.bucket.filter(|_| catalogue.needs_store) {
             Some(bucket) => Some((context.connect().await?, bucket)),
             None => None,
         };
         let current = chain.catalogue(merchant).await?;
-        products =
-            Some(catalogue.send((&chain, store.as_ref()), (&key, merchant), &current).await.map_err(failed)?);
+        products = Some(
+            catalogue
+                .send((&chain, store.as_ref()), (&key, merchant), &current)
+                .await
+                .map_err(failed)?,
+        );
     }
     context.format.print(
-        &Imported { totals: catalogue.totals, products, findings: catalogue.findings },
+        &Imported {
+            totals: catalogue.totals,
+            products,
+            findings: catalogue.findings,
+        },
         Imported::describe,
     )
 }
 
 pub(super) fn stars(Ratings { count, stars }: Ratings) -> String {
-    if count == 0 { "none".into() } else { format!("{:.1} ({count})", stars as f64 / count as f64) }
+    if count == 0 {
+        "none".into()
+    } else {
+        format!("{:.1} ({count})", stars as f64 / count as f64)
+    }
 }
 
 fn limit(variant: &OfferedVariant) -> String {
-    variant.limit.map(|limit| limit.to_string()).unwrap_or_default()
+    variant
+        .limit
+        .map(|limit| limit.to_string())
+        .unwrap_or_default()
 }
 
 pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
     let all = chain.catalogue(merchant.account(chain).await?).await?;
     context.format.print(&all, |all| {
-        let rows = all.iter().flat_map(|Offer { product, variants, .. }| {
-            variants.iter().map(|variant| {
-                let details = &product.details;
-                let stock = variant.stock.unwrap_or_default();
-                let texts =
-                    [&variant.sku, &details.code, &details.name, &variant.name].map(|text| printable(text));
-                let counts = [stock.available, stock.reserved, stock.sold].map(|units| units.to_string());
-                [&[product.id.to_string()][..], &texts, &[point(variant.price), limit(variant)], &counts]
+        let rows = all.iter().flat_map(
+            |Offer {
+                 product, variants, ..
+             }| {
+                variants.iter().map(|variant| {
+                    let details = &product.details;
+                    let stock = variant.stock.unwrap_or_default();
+                    let texts = [&variant.sku, &details.code, &details.name, &variant.name]
+                        .map(|text| printable(text));
+                    let counts = [stock.available, stock.reserved, stock.sold]
+                        .map(|units| units.to_string());
+                    [
+                        &[product.id.to_string()][..],
+                        &texts,
+                        &[point(variant.price), limit(variant)],
+                        &counts,
+                    ]
                     .concat()
-            })
-        });
+                })
+            },
+        );
         table(
-            &["id", "sku", "product", "name", "variant", "price", "limit", "available", "reserved", "sold"],
+            &[
+                "id",
+                "sku",
+                "product",
+                "name",
+                "variant",
+                "price",
+                "limit",
+                "available",
+                "reserved",
+                "sold",
+            ],
             rows,
         )
     })
@@ -157,8 +228,13 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
         Some(shop) => Some(shop.account(chain).await?),
         None => None,
     };
-    let mut search =
-        Search { text: args.words.join(" "), category: args.category, merchant, from: None, at_ms: now_ms() };
+    let mut search = Search {
+        text: args.words.join(" "),
+        category: args.category,
+        merchant,
+        from: None,
+        at_ms: now_ms(),
+    };
     let mut all = Vec::new();
     for _ in 0..MAX_PAGES {
         let Results { offers, next } = chain.mall(Query::Search(search.clone())).await?;
@@ -176,9 +252,19 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
 }
 
 pub(super) fn offers(all: &[Offer]) -> String {
-    let row = |Offer { product, variants, bid, .. }: &Offer| {
-        let price = variants.iter().map(|variant| variant.price).min().unwrap_or(0);
-        let [name, category] = [&product.details.name, &product.details.category].map(|text| printable(text));
+    let row = |Offer {
+                   product,
+                   variants,
+                   bid,
+                   ..
+               }: &Offer| {
+        let price = variants
+            .iter()
+            .map(|variant| variant.price)
+            .min()
+            .unwrap_or(0);
+        let [name, category] =
+            [&product.details.name, &product.details.category].map(|text| printable(text));
         vec![
             product.id.to_string(),
             name,
@@ -188,11 +274,19 @@ pub(super) fn offers(all: &[Offer]) -> String {
             bid.map_or("", |_| "paid").into(),
         ]
     };
-    table(&["id", "name", "category", "from", "rating", "place"], all.iter().map(row))
+    table(
+        &["id", "name", "category", "from", "rating", "place"],
+        all.iter().map(row),
+    )
 }
 
 pub(super) async fn offer(chain: &ChainClient, id: u32) -> Outcome<Offer> {
-    let offer: Option<Offer> = chain.mall(Query::Product { id, at_ms: now_ms() }).await?;
+    let offer: Option<Offer> = chain
+        .mall(Query::Product {
+            id,
+            at_ms: now_ms(),
+        })
+        .await?;
     offer.ok_or_else(|| {
         Failure::check("not_found", format!("there is no product {id}"))
             .hint("`wmall mall search` prints the ids")
@@ -209,56 +303,99 @@ pub(crate) struct ShownProduct {
 }
 
 fn remarks(pricing: Pricing) -> String {
-    let sale =
-        pricing.sale.filter(|sale| now_ms() < sale.until_ms).map(|sale| match pricing.sale_at(now_ms()) {
+    let sale = pricing
+        .sale
+        .filter(|sale| now_ms() < sale.until_ms)
+        .map(|sale| match pricing.sale_at(now_ms()) {
             Some(_) => {
-                format!("on sale until {}, list price {}", time(sale.until_ms), point(pricing.list_price))
+                format!(
+                    "on sale until {}, list price {}",
+                    time(sale.until_ms),
+                    point(pricing.list_price)
+                )
             }
             None => {
-                format!("{} from {} until {}", point(sale.price), time(sale.from_ms), time(sale.until_ms))
+                format!(
+                    "{} from {} until {}",
+                    point(sale.price),
+                    time(sale.from_ms),
+                    time(sale.until_ms)
+                )
             }
         });
-    Vec::from_iter(pricing.is_service.then(|| "service".into()).into_iter().chain(sale)).join("; ")
+    Vec::from_iter(
+        pricing
+            .is_service
+            .then(|| "service".into())
+            .into_iter()
+            .chain(sale),
+    )
+    .join("; ")
 }
 
 pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> Outcome {
     let offer = offer(chain, id).await?;
     let shop = chain.member(&offer.product.merchant).await?;
-    let pricing = chain.pricing(shop.account, offer.product.skus.clone()).await?;
-    context.format.print(&ShownProduct { offer, pricing }, |ShownProduct { offer, pricing }| {
-        let Offer { product, variants, is_for_sale, .. } = offer;
-        let details = &product.details;
-        let cid = |hash: &FileHash| FileId(hash.0).to_string();
-        let mut all = vec![
-            ("name", format!("{}{}", details.name, if *is_for_sale { "" } else { " (not for sale)" })),
-            ("shop", format!("{}, {}", shop.name, shop.account.address())),
-            ("code", details.code.clone()),
-            ("category", details.category.clone()),
-            ("rating", stars(product.ratings)),
-            ("returns", format!("within {} days", details.return_days)),
-        ];
-        all.extend(
-            details.attributes.iter().map(|one| ("attribute", format!("{}: {}", one.name, one.value))),
-        );
-        all.extend(details.description.iter().map(|hash| ("description", cid(hash))));
-        all.extend(details.images.iter().map(|hash| ("image", cid(hash))));
-        let row = |(one, pricing): (&OfferedVariant, &Option<Pricing>)| {
-            vec![
-                printable(&one.sku),
-                printable(&one.name),
-                point(one.price),
-                one.available.to_string(),
-                limit(one),
-                pricing.map(remarks).unwrap_or_default(),
-            ]
-        };
-        format!(
-            "{}\n{}",
-            fields(all),
-            table(
-                &["sku", "variant", "price", "available", "limit", "note"],
-                variants.iter().zip(pricing).map(row)
+    let pricing = chain
+        .pricing(shop.account, offer.product.skus.clone())
+        .await?;
+    context.format.print(
+        &ShownProduct { offer, pricing },
+        |ShownProduct { offer, pricing }| {
+            let Offer {
+                product,
+                variants,
+                is_for_sale,
+                ..
+            } = offer;
+            let details = &product.details;
+            let cid = |hash: &FileHash| FileId(hash.0).to_string();
+            let mut all = vec![
+                (
+                    "name",
+                    format!(
+                        "{}{}",
+                        details.name,
+                        if *is_for_sale { "" } else { " (not for sale)" }
+                    ),
+                ),
+                ("shop", format!("{}, {}", shop.name, shop.account.address())),
+                ("code", details.code.clone()),
+                ("category", details.category.clone()),
+                ("rating", stars(product.ratings)),
+                ("returns", format!("within {} days", details.return_days)),
+            ];
+            all.extend(
+                details
+                    .attributes
+                    .iter()
+                    .map(|one| ("attribute", format!("{}: {}", one.name, one.value))),
+            );
+            all.extend(
+                details
+                    .description
+                    .iter()
+                    .map(|hash| ("description", cid(hash))),
+            );
+            all.extend(details.images.iter().map(|hash| ("image", cid(hash))));
+            let row = |(one, pricing): (&OfferedVariant, &Option<Pricing>)| {
+                vec![
+                    printable(&one.sku),
+                    printable(&one.name),
+                    point(one.price),
+                    one.available.to_string(),
+                    limit(one),
+                    pricing.map(remarks).unwrap_or_default(),
+                ]
+            };
+            format!(
+                "{}\n{}",
+                fields(all),
+                table(
+                    &["sku", "variant", "price", "available", "limit", "note"],
+                    variants.iter().zip(pricing).map(row)
+                )
             )
-        )
-    })
+        },
+    )
 }

@@ -46,27 +46,42 @@ pub(super) async fn rating(context: &Context, chain: &ChainClient, args: RatingA
         (_, Some(buyer)) => (Query::BuyerRating(id_of(buyer)?), 3),
         _ => return Err(Failure::usage("give --shop or --buyer")),
     };
-    context.format.print(&chain.mall(query).await?, |found: &CreditRating| {
-        let all = [
-            ("score", found.score),
-            ("good orders", found.conduct.closed),
-            ("lost disputes", found.conduct.lost_disputes),
-            ("never shipped", found.conduct.unshipped),
-            ("covered periods", found.covered_periods),
-            ("short periods", found.short_periods),
-        ];
-        fields(all.into_iter().take(shown).map(|(name, count)| (name, count.to_string())))
-    })
+    context
+        .format
+        .print(&chain.mall(query).await?, |found: &CreditRating| {
+            let all = [
+                ("score", found.score),
+                ("good orders", found.conduct.closed),
+                ("lost disputes", found.conduct.lost_disputes),
+                ("never shipped", found.conduct.unshipped),
+                ("covered periods", found.covered_periods),
+                ("short periods", found.short_periods),
+            ];
+            fields(
+                all.into_iter()
+                    .take(shown)
+                    .map(|(name, count)| (name, count.to_string())),
+            )
+        })
 }
 
-pub(super) async fn run(context: &Context, chain: &ChainClient, command: CustomerCommand) -> Outcome {
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: CustomerCommand,
+) -> Outcome {
     let (is_blocked, CustomerArgs { buyer, acting }) = match command {
         CustomerCommand::Block(args) => (true, args),
         CustomerCommand::Unblock(args) => (false, args),
         CustomerCommand::Ls { merchant } => {
             let merchant = merchant.account(chain).await?;
             let fetch = async |last: Option<ShopCustomer>| {
-                Ok(chain.mall(Query::Customers { merchant, after: last.map(|last| last.account) }).await?)
+                Ok(chain
+                    .mall(Query::Customers {
+                        merchant,
+                        after: last.map(|last| last.account),
+                    })
+                    .await?)
             };
             let row = |one: &ShopCustomer| {
                 let state = if one.is_blocked { "blocked" } else { "" };
@@ -81,12 +96,23 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: Custome
             };
             return Listing::new(
                 context.format,
-                &["customer", "orders", "spent", "last order", "rating", "state"],
+                &[
+                    "customer",
+                    "orders",
+                    "spent",
+                    "last order",
+                    "rating",
+                    "state",
+                ],
             )
             .after_last(fetch, row)
             .await;
         }
     };
-    let act = Act::Block { merchant: acting.merchant(chain).await?, buyer, is_blocked };
+    let act = Act::Block {
+        merchant: acting.merchant(chain).await?,
+        buyer,
+        is_blocked,
+    };
     execute(context, chain, act.body(), &acting.execute).await
 }

@@ -2,8 +2,8 @@
 
 use wmall_client::ChainError;
 use wmall_data::{
-    Alert, BoughtTogether, CustomerScore, Destination, ExportError, Insights, Recent, Scope, Segment,
-    SegmentTotal,
+    Alert, BoughtTogether, CustomerScore, Destination, ExportError, Insights, Recent, Scope,
+    Segment, SegmentTotal,
 };
 
 use super::catalogue::{offer, offers};
@@ -108,12 +108,15 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
         }
         None => Destination::Directory(args.dir.unwrap_or_default()),
     };
-    let exported =
-        wmall_data::export(chain, scope, &destination, args.from).await.map_err(|failed| match failed {
-            ExportError::Chain(why @ ChainError::Refused(_)) => Failure::from(why).hint(match scope {
-                Scope::Everything => "--all needs an auditor's token",
-                _ => "use the account's token, and a validator with a complete index or --from",
-            }),
+    let exported = wmall_data::export(chain, scope, &destination, args.from)
+        .await
+        .map_err(|failed| match failed {
+            ExportError::Chain(why @ ChainError::Refused(_)) => {
+                Failure::from(why).hint(match scope {
+                    Scope::Everything => "--all needs an auditor's token",
+                    _ => "use the account's token, and a validator with a complete index or --from",
+                })
+            }
             ExportError::Damaged => Failure::check("corrupt", failed.to_string())
                 .hint("restore the whole export from a backup, or start a new one"),
             ExportError::Future { .. } => Failure::usage(failed.to_string()).hint("lower --from"),
@@ -124,15 +127,21 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
             ExportError::Busy => {
                 Failure::check("locked", failed.to_string()).hint("wait until it has finished")
             }
-            ExportError::Foreign => {
-                Failure::check("not_empty", failed.to_string()).hint("choose an empty directory or prefix")
-            }
+            ExportError::Foreign => Failure::check("not_empty", failed.to_string())
+                .hint("choose an empty directory or prefix"),
             _ => Failure::check("not_found", failed.to_string())
                 .hint("try again; if this persists, start a new export"),
         })?;
     context.format.print(&exported, |done| {
-        let rows = done.rows.iter().map(|(name, rows)| format!("{rows} {name}"));
-        let added = if done.rows.is_empty() { "nothing".into() } else { Vec::from_iter(rows).join(", ") };
+        let rows = done
+            .rows
+            .iter()
+            .map(|(name, rows)| format!("{rows} {name}"));
+        let added = if done.rows.is_empty() {
+            "nothing".into()
+        } else {
+            Vec::from_iter(rows).join(", ")
+        };
         format!("added {added}, up to block {}", done.height)
     })
 }
@@ -150,23 +159,27 @@ fn noted<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
 
 async fn forecast(context: &Context, of: Insights<'_>) -> Outcome {
     let decimals = of.chain.points(&of.merchant).await?.decimals;
-    context.format.print(&noted(context, of.forecast().await?), |found| {
-        if found.days.is_empty() {
-            return "a forecast needs seven whole days of history".into();
-        }
-        let rows = found
-            .days
-            .iter()
-            .map(|day| vec![format!("{:.10}", time(day.day_ms)), show_amount(day.units, decimals)]);
-        let error = match found.error_percent.zip(found.naive_error_percent) {
-            Some((own, naive)) => format!(
-                "{own}% on the last {} days; repeating the week before had {naive}%",
-                found.tested_days
-            ),
-            None => "not known yet".into(),
-        };
-        format!("{}\n\nerror: {error}", table(&["day", "points"], rows))
-    })
+    context
+        .format
+        .print(&noted(context, of.forecast().await?), |found| {
+            if found.days.is_empty() {
+                return "a forecast needs seven whole days of history".into();
+            }
+            let rows = found.days.iter().map(|day| {
+                vec![
+                    format!("{:.10}", time(day.day_ms)),
+                    show_amount(day.units, decimals),
+                ]
+            });
+            let error = match found.error_percent.zip(found.naive_error_percent) {
+                Some((own, naive)) => format!(
+                    "{own}% on the last {} days; repeating the week before had {naive}%",
+                    found.tested_days
+                ),
+                None => "not known yet".into(),
+            };
+            format!("{}\n\nerror: {error}", table(&["day", "points"], rows))
+        })
 }
 
 async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
@@ -176,8 +189,8 @@ async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
         found => found?.decimals,
     };
     let row = |alert: &Alert| {
-        let [value, usual] =
-            [alert.value, alert.usual].map(|units| show_amount(units, alert.kind.decimals(decimals)));
+        let [value, usual] = [alert.value, alert.usual]
+            .map(|units| show_amount(units, alert.kind.decimals(decimals)));
         vec![
             format!("{:.10}", time(alert.day_ms)),
             name_of(alert.kind),
@@ -186,14 +199,21 @@ async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
             usual,
         ]
     };
-    context
-        .format
-        .print(&all, |all| table(&["day", "alert", "account", "value", "usual"], all.iter().map(row)))
+    context.format.print(&all, |all| {
+        table(
+            &["day", "alert", "account", "value", "usual"],
+            all.iter().map(row),
+        )
+    })
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCommand) -> Outcome {
-    let of =
-        async |shop: ShopArgs| Outcome::Ok(Insights { chain, merchant: shop.merchant.account(chain).await? });
+    let of = async |shop: ShopArgs| {
+        Outcome::Ok(Insights {
+            chain,
+            merchant: shop.merchant.account(chain).await?,
+        })
+    };
     let purchases = async |shop| Outcome::Ok(noted(context, of(shop).await?.purchases().await?));
     match command {
         DataCommand::Export(args) => export(context, chain, args).await,
@@ -207,9 +227,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     point(one.spent),
                 ]
             };
-            context
-                .format
-                .print(&all, |all| table(&["segment", "customers", "orders", "spent"], all.iter().map(row)))
+            context.format.print(&all, |all| {
+                table(
+                    &["segment", "customers", "orders", "spent"],
+                    all.iter().map(row),
+                )
+            })
         }
         DataCommand::Customers { shop, segment } => {
             let mut all = wmall_data::scores(&purchases(shop).await?, now_ms());
@@ -226,36 +249,49 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                 ]
             };
             context.format.print(&all, |all| {
-                table(&["customer", "days", "orders", "spent", "r f v", "segment"], all.iter().map(row))
+                table(
+                    &["customer", "days", "orders", "spent", "r f v", "segment"],
+                    all.iter().map(row),
+                )
             })
         }
-        DataCommand::Cohorts(shop) => {
-            context.format.print(&wmall_data::cohorts(&purchases(shop).await?, now_ms()), |all| {
+        DataCommand::Cohorts(shop) => context.format.print(
+            &wmall_data::cohorts(&purchases(shop).await?, now_ms()),
+            |all| {
                 let rows = all.iter().map(|one| {
                     vec![
                         one.month.clone(),
                         one.active[0].to_string(),
-                        one.retention().map(|percent| format!("{percent:>3}% ")).collect(),
+                        one.retention()
+                            .map(|percent| format!("{percent:>3}% "))
+                            .collect(),
                     ]
                 });
-                table(&["first month", "customers", "ordered in each later month"], rows)
-            })
-        }
-        DataCommand::Funnel { shop, days } => {
-            context.format.print(&noted(context, of(shop).await?.funnel(days).await?), |funnel| {
+                table(
+                    &["first month", "customers", "ordered in each later month"],
+                    rows,
+                )
+            },
+        ),
+        DataCommand::Funnel { shop, days } => context.format.print(
+            &noted(context, of(shop).await?.funnel(days).await?),
+            |funnel| {
                 let rows = funnel.rows().map(|(state, orders, percent)| {
                     vec![name_of(state), orders.to_string(), format!("{percent}%")]
                 });
                 table(&["reached", "orders", "share"], rows)
-            })
-        }
+            },
+        ),
         DataCommand::Forecast(shop) => forecast(context, of(shop).await?).await,
         DataCommand::Alerts(shop) => alerts(context, of(shop).await?).await,
         DataCommand::Together { product } => {
             let merchant = offer(chain, product).await?.product.merchant;
             let mut all = Vec::new();
-            for id in BoughtTogether::new(noted(context, Insights { chain, merchant }.purchases().await?))
-                .with(product, 10)
+            for id in BoughtTogether::new(noted(
+                context,
+                Insights { chain, merchant }.purchases().await?,
+            ))
+            .with(product, 10)
             {
                 all.push(offer(chain, id).await?);
             }

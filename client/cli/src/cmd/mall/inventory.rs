@@ -15,7 +15,12 @@ pub(crate) struct MovementArgs {
     #[arg(long, default_value = "", hide_default_value = true)]
     location: String,
     /// Your own id, such as that of a delivery note. It counts once, so running the command again is safe.
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "TEXT",
+        default_value = "",
+        hide_default_value = true
+    )]
     reference: String,
     #[command(flatten)]
     acting: Acting,
@@ -38,7 +43,12 @@ pub(crate) enum InventoryCommand {
     #[command(after_help = "wmall mall inventory move MUG=5 --to Soho --key shop.key")]
     Move {
         /// Where they go. [default: the main stock]
-        #[arg(long, value_name = "LOCATION", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "LOCATION",
+            default_value = "",
+            hide_default_value = true
+        )]
         to: String,
         #[command(flatten)]
         args: MovementArgs,
@@ -60,20 +70,47 @@ pub(crate) enum InventoryCommand {
     },
 }
 
-async fn list(context: &Context, chain: &ChainClient, merchant: AccountId, mut skus: Vec<String>) -> Outcome {
+async fn list(
+    context: &Context,
+    chain: &ChainClient,
+    merchant: AccountId,
+    mut skus: Vec<String>,
+) -> Outcome {
     if skus.is_empty() {
-        skus.extend(chain.catalogue(merchant).await?.into_iter().flat_map(|offer| offer.product.skus));
+        skus.extend(
+            chain
+                .catalogue(merchant)
+                .await?
+                .into_iter()
+                .flat_map(|offer| offer.product.skus),
+        );
     }
-    let mut listing = Listing::new(context.format, &["sku", "location", "available", "reserved", "sold"]);
+    let mut listing = Listing::new(
+        context.format,
+        &["sku", "location", "available", "reserved", "sold"],
+    );
     for some in skus.chunks(MAX_BATCH) {
-        let page: Vec<LocalStock> = chain.mall(Query::Inventory { merchant, skus: some.into() }).await?;
-        listing.page(&page, |LocalStock { sku, location, stock, .. }| {
-            [
-                &[printable(sku), place(location)][..],
-                &[stock.available, stock.reserved, stock.sold].map(|units| units.to_string()),
-            ]
-            .concat()
-        })?;
+        let page: Vec<LocalStock> = chain
+            .mall(Query::Inventory {
+                merchant,
+                skus: some.into(),
+            })
+            .await?;
+        listing.page(
+            &page,
+            |LocalStock {
+                 sku,
+                 location,
+                 stock,
+                 ..
+             }| {
+                [
+                    &[printable(sku), place(location)][..],
+                    &[stock.available, stock.reserved, stock.sold].map(|units| units.to_string()),
+                ]
+                .concat()
+            },
+        )?;
     }
     listing.end()
 }
@@ -84,13 +121,17 @@ fn row(record: &StockRecord) -> Vec<String> {
         Movement::MoveTo(to) => format!("move to {}", place(to)),
         other => name_of(other),
     };
-    let lines = record
-        .lines
-        .iter()
-        .take(SHOWN)
-        .map(|line| format!("{}={} (had {})", printable(&line.sku), line.quantity, line.before));
+    let lines = record.lines.iter().take(SHOWN).map(|line| {
+        format!(
+            "{}={} (had {})",
+            printable(&line.sku),
+            line.quantity,
+            line.before
+        )
+    });
     let lines =
-        Vec::from_iter(lines.chain(record.lines.get(SHOWN).map(|_| "more with -o json".into()))).join(", ");
+        Vec::from_iter(lines.chain(record.lines.get(SHOWN).map(|_| "more with -o json".into())))
+            .join(", ");
     vec![
         time(record.at_ms),
         kind,
@@ -101,8 +142,20 @@ fn row(record: &StockRecord) -> Vec<String> {
     ]
 }
 
-pub(super) async fn run(context: &Context, chain: &ChainClient, command: InventoryCommand) -> Outcome {
-    let (movement, MovementArgs { lines, location, reference, acting }) = match command {
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: InventoryCommand,
+) -> Outcome {
+    let (
+        movement,
+        MovementArgs {
+            lines,
+            location,
+            reference,
+            acting,
+        },
+    ) = match command {
         InventoryCommand::Receive(args) => (Movement::Receipt, args),
         InventoryCommand::Count(args) => (Movement::Count, args),
         InventoryCommand::WriteOff(args) => (Movement::WriteOff, args),
@@ -113,14 +166,27 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: Invento
         InventoryCommand::Records { merchant } => {
             let merchant = merchant.account(chain).await?;
             let fetch = async |last: Option<StockRecord>| {
-                Ok(chain.mall(Query::StockRecords { merchant, before: last.map(|last| last.number) }).await?)
+                Ok(chain
+                    .mall(Query::StockRecords {
+                        merchant,
+                        before: last.map(|last| last.number),
+                    })
+                    .await?)
             };
-            return Listing::new(context.format, &["time", "kind", "location", "reference", "by", "units"])
-                .after_last(fetch, row)
-                .await;
+            return Listing::new(
+                context.format,
+                &["time", "kind", "location", "reference", "by", "units"],
+            )
+            .after_last(fetch, row)
+            .await;
         }
     };
-    let act =
-        Act::Inventory { merchant: acting.merchant(chain).await?, location, movement, lines, reference };
+    let act = Act::Inventory {
+        merchant: acting.merchant(chain).await?,
+        location,
+        movement,
+        lines,
+        reference,
+    };
     execute(context, chain, act.body(), &acting.execute).await
 }

@@ -17,7 +17,8 @@ pub(crate) struct MailboxArgs {
 impl MailboxArgs {
     pub(crate) fn required(&self) -> Outcome<&ServiceUrl> {
         self.url.as_ref().ok_or_else(|| {
-            Failure::usage("this needs the explorer's URL").hint("pass --mailbox, or set WMALL_MAILBOX")
+            Failure::usage("this needs the explorer's URL")
+                .hint("pass --mailbox, or set WMALL_MAILBOX")
         })
     }
 }
@@ -42,10 +43,21 @@ pub(crate) struct StaffArgs {
 
 impl StaffArgs {
     /// Returns the mailbox's owner. With an address secret, an order implies its shop.
-    async fn account(&self, chain: &ChainClient, key: &KeyFile, order: Option<u64>) -> Outcome<AccountId> {
-        if let Some(id) = order.filter(|_| self.merchant.is_none() && !self.address_secret.is_empty()) {
+    async fn account(
+        &self,
+        chain: &ChainClient,
+        key: &KeyFile,
+        order: Option<u64>,
+    ) -> Outcome<AccountId> {
+        if let Some(id) =
+            order.filter(|_| self.merchant.is_none() && !self.address_secret.is_empty())
+        {
             let order = chain.mall_order(id).await?.order;
-            return Ok(if order.buyer == key.account() { order.buyer } else { order.merchant });
+            return Ok(if order.buyer == key.account() {
+                order.buyer
+            } else {
+                order.merchant
+            });
         }
         merchant_of(chain, self.merchant.as_ref(), Some(key)).await
     }
@@ -146,7 +158,8 @@ pub(super) fn read_text(file: &Path) -> Outcome<String> {
 }
 
 pub(super) fn printable_lines(text: &str) -> impl Iterator<Item = String> {
-    text.lines().map(|line| printable(&line.replace('\t', "    ")))
+    text.lines()
+        .map(|line| printable(&line.replace('\t', "    ")))
 }
 
 pub(super) fn load_secret(file: Option<&Path>) -> Outcome<Option<AddressSecret>> {
@@ -168,18 +181,24 @@ async fn thread(
 
 /// The text is indented, so that it cannot pass for another message's heading.
 fn show(letter: &Letter) -> String {
-    let order = letter.order.map(|order| format!(", order {order}")).unwrap_or_default();
+    let order = letter
+        .order
+        .map(|order| format!(", order {order}"))
+        .unwrap_or_default();
     let author = if letter.author == letter.from {
         String::new()
     } else {
         format!("\nby   {}", letter.author.address())
     };
-    let warning = if letter.is_verified { "" } else { " (sender not verified)" };
-    let text =
-        letter.text.as_ref().map_or(
-            "(sealed to another key; staff need the --address-secret of that time)\n".into(),
-            |text| String::from_iter(printable_lines(text).map(|line| format!("    {line}\n"))),
-        );
+    let warning = if letter.is_verified {
+        ""
+    } else {
+        " (sender not verified)"
+    };
+    let text = letter.text.as_ref().map_or(
+        "(sealed to another key; staff need the --address-secret of that time)\n".into(),
+        |text| String::from_iter(printable_lines(text).map(|line| format!("    {line}\n"))),
+    );
     format!(
         "{}{order}{warning}\nfrom {}{author}\nto   {}\n{text}",
         time(letter.sent_ms),
@@ -188,7 +207,12 @@ fn show(letter: &Letter) -> String {
     )
 }
 
-async fn list(context: &Context, mailbox: &Mailbox<'_>, thread: Option<Thread>, limit: usize) -> Outcome {
+async fn list(
+    context: &Context,
+    mailbox: &Mailbox<'_>,
+    thread: Option<Thread>,
+    limit: usize,
+) -> Outcome {
     let mut all = Vec::new();
     let mut after = None;
     for _ in 0..limit {
@@ -201,14 +225,24 @@ async fn list(context: &Context, mailbox: &Mailbox<'_>, thread: Option<Thread>, 
     }
     all.truncate(limit);
     context.format.print(&all, |all| {
-        if all.is_empty() { "no messages".into() } else { Vec::from_iter(all.iter().map(show)).join("\n") }
+        if all.is_empty() {
+            "no messages".into()
+        } else {
+            Vec::from_iter(all.iter().map(show)).join("\n")
+        }
     })
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MessageCommand) -> Outcome {
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: MessageCommand,
+) -> Outcome {
     use MessageCommand::{Block, Contacts, Disclose, Follow, Followers, Ls, Register, Reset, Send};
     let owner = match &command {
-        Register(args) => return execute(context, chain, Mailbox::registration(&args.key()?), args).await,
+        Register(args) => {
+            return execute(context, chain, Mailbox::registration(&args.key()?), args).await;
+        }
         Send { owner, .. }
         | Ls { owner, .. }
         | Disclose { owner, .. }
@@ -238,20 +272,44 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Message
     };
     match &command {
         Register(_) => Ok(()),
-        Send { text, file, to, order, .. } => {
-            let text = file.as_deref().map(read_text).transpose()?.or(text.clone()).unwrap_or_default();
+        Send {
+            text,
+            file,
+            to,
+            order,
+            ..
+        } => {
+            let text = file
+                .as_deref()
+                .map(read_text)
+                .transpose()?
+                .or(text.clone())
+                .unwrap_or_default();
             let thread = thread(chain, to.as_ref(), *order)
                 .await?
                 .ok_or_else(|| Failure::usage("give --to or --order"))?;
             let envelope = mailbox.seal(thread, &text).await?;
             mailbox.send(&envelope).await?;
-            context.format.print(&Sent { id: envelope.id() }, |sent| format!("sent {}", sent.id))
+            context.format.print(&Sent { id: envelope.id() }, |sent| {
+                format!("sent {}", sent.id)
+            })
         }
-        Ls { with, order, limit, .. } => {
-            list(context, &mailbox, thread(chain, with.as_ref(), *order).await?, (*limit).into()).await
+        Ls {
+            with, order, limit, ..
+        } => {
+            list(
+                context,
+                &mailbox,
+                thread(chain, with.as_ref(), *order).await?,
+                (*limit).into(),
+            )
+            .await
         }
         Disclose { order, arbiter, .. } => {
-            context.confirm(format!("messages disclosed: {}", mailbox.disclose(*order, *arbiter).await?));
+            context.confirm(format!(
+                "messages disclosed: {}",
+                mailbox.disclose(*order, *arbiter).await?
+            ));
             Ok(())
         }
         Follow(args) => relate(args, Relation::Follow, "follow").await,
@@ -261,9 +319,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Message
             let lists = [("followed", &found.following), ("blocked", &found.blocked)];
             table(
                 &["account", "state"],
-                lists
-                    .into_iter()
-                    .flat_map(|(state, all)| all.iter().map(move |one| vec![one.address(), state.into()])),
+                lists.into_iter().flat_map(|(state, all)| {
+                    all.iter().map(move |one| vec![one.address(), state.into()])
+                }),
             )
         }),
         Followers(_) => {

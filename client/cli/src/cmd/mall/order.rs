@@ -67,7 +67,12 @@ pub(crate) enum OrderCommand {
         #[command(flatten)]
         args: StepArgs,
         /// Why. It stays on the ledger.
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         reason: String,
     },
     /// As the buyer, withdraw an order that is not accepted yet.
@@ -79,7 +84,12 @@ pub(crate) enum OrderCommand {
         #[command(flatten)]
         args: StepArgs,
         /// The carrier's tracking number. It stays on the ledger.
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         tracking: String,
     },
     /// As the buyer, confirm that the goods have arrived. This starts the return period.
@@ -94,7 +104,12 @@ pub(crate) enum OrderCommand {
         #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_units)]
         lines: Vec<Units>,
         /// Why. It stays on the ledger.
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         reason: String,
     },
     /// As the merchant, refund a return, and put its units back in stock.
@@ -122,7 +137,9 @@ pub(crate) enum OrderCommand {
         reason: String,
     },
     /// As an arbiter, decide a dispute, which closes the order.
-    #[command(after_help = "wmall order rule 7 --refund 4.50 --reason undelivered --key arbiter.key")]
+    #[command(
+        after_help = "wmall order rule 7 --refund 4.50 --reason undelivered --key arbiter.key"
+    )]
     Rule {
         #[command(flatten)]
         args: StepArgs,
@@ -156,7 +173,12 @@ pub(crate) enum OrderCommand {
         /// Number of the order.
         order: u64,
         /// Key file of the merchant. With --mailbox, staff give their own.
-        #[arg(long, value_name = "FILE", env = "WMALL_KEY", required_unless_present = "address_secret")]
+        #[arg(
+            long,
+            value_name = "FILE",
+            env = "WMALL_KEY",
+            required_unless_present = "address_secret"
+        )]
         key: Option<PathBuf>,
         /// File from `wmall mall secret`, for staff without the merchant's key.
         #[arg(long, value_name = "FILE", env = "WMALL_ADDRESS_SECRET")]
@@ -194,52 +216,99 @@ pub(crate) struct Address {
     address: String,
 }
 
-fn describe(OrderDetails { order, lines, charges }: &OrderDetails) -> String {
+fn describe(
+    OrderDetails {
+        order,
+        lines,
+        charges,
+    }: &OrderDetails,
+) -> String {
     let mut all = vec![
         ("order", format!("{}, {}", order.id, name_of(order.state))),
         ("buyer", order.buyer.address()),
         ("merchant", order.merchant.address()),
-        ("total", format!("{} POINT, of which {} are refunded", point(order.total), point(order.refunded))),
+        (
+            "total",
+            format!(
+                "{} POINT, of which {} are refunded",
+                point(order.total),
+                point(order.refunded)
+            ),
+        ),
     ];
     if let Some(charges) = charges {
         let method = format!("{} {}", name_of(charges.fulfilment), charges.method);
-        all.push(("delivery", format!("{}, for {}", method.trim(), point(charges.delivery_fee))));
+        all.push((
+            "delivery",
+            format!("{}, for {}", method.trim(), point(charges.delivery_fee)),
+        ));
         all.extend((!charges.location.is_empty()).then(|| ("location", charges.location.clone())));
-        all.extend(
-            (!charges.coupon.is_empty())
-                .then(|| ("coupon", format!("{}, {} off", charges.coupon, point(charges.discount)))),
-        );
+        all.extend((!charges.coupon.is_empty()).then(|| {
+            (
+                "coupon",
+                format!("{}, {} off", charges.coupon, point(charges.discount)),
+            )
+        }));
     }
+    all.extend(order.deadline_ms.map(|at_ms| {
+        (
+            "deadline",
+            format!("{}; then {}", time(at_ms), order.default_outcome()),
+        )
+    }));
     all.extend(
         order
-            .deadline_ms
-            .map(|at_ms| ("deadline", format!("{}; then {}", time(at_ms), order.default_outcome()))),
+            .referrer
+            .map(|referrer| ("referrer", referrer.address())),
     );
-    all.extend(order.referrer.map(|referrer| ("referrer", referrer.address())));
     all.extend(order.payout.map(|paid| {
         let [proceeds, fee, commission] = [paid.proceeds, paid.fee, paid.commission].map(point);
-        ("paid", format!("{proceeds} to the merchant, {fee} as the fee, {commission} as commission"))
+        (
+            "paid",
+            format!("{proceeds} to the merchant, {fee} as the fee, {commission} as commission"),
+        )
     }));
     let line = |line: &Line| {
         let counts = [line.quantity, line.returning, line.returned].map(|units| units.to_string());
-        let return_by =
-            order.return_by_ms(line).map_or_else(|| format!("{} days after receipt", line.return_days), time);
+        let return_by = order
+            .return_by_ms(line)
+            .map_or_else(|| format!("{} days after receipt", line.return_days), time);
         [
             &[printable(&line.sku), point(line.price)][..],
             &counts,
-            &[return_by, line.stars.map(|stars| stars.to_string()).unwrap_or_default()],
+            &[
+                return_by,
+                line.stars
+                    .map(|stars| stars.to_string())
+                    .unwrap_or_default(),
+            ],
         ]
         .concat()
     };
-    let history = order
-        .history
-        .iter()
-        .map(|change| vec![time(change.at_ms), name_of(change.state), printable(&change.note)]);
+    let history = order.history.iter().map(|change| {
+        vec![
+            time(change.at_ms),
+            name_of(change.state),
+            printable(&change.note),
+        ]
+    });
     let lines = table(
-        &["sku", "price", "quantity", "returning", "returned", "return by", "stars"],
+        &[
+            "sku",
+            "price",
+            "quantity",
+            "returning",
+            "returned",
+            "return by",
+            "stars",
+        ],
         lines.iter().map(line),
     );
-    format!("{}\n{lines}\n\n{}", fields(all), table(&["time", "state", "note"], history))
+    format!(
+        "{}\n{lines}\n\n{}",
+        fields(all),
+        table(&["time", "state", "note"], history)
+    )
 }
 
 async fn list(
@@ -250,18 +319,30 @@ async fn list(
     mut limit: usize,
 ) -> Outcome {
     let mut query = match (whose.buyer, whose.shop) {
-        (Some(buyer), _) => Query::Purchases { buyer: id_of(buyer)?, before: None },
-        (_, Some(shop)) => Query::Orders { merchant: shop.account(chain).await?, only_open, before: None },
+        (Some(buyer), _) => Query::Purchases {
+            buyer: id_of(buyer)?,
+            before: None,
+        },
+        (_, Some(shop)) => Query::Orders {
+            merchant: shop.account(chain).await?,
+            only_open,
+            before: None,
+        },
         _ => Query::Disputes { from: 0 },
     };
-    let mut listing =
-        Listing::new(context.format, &["order", "placed", "state", "total", "refunded", "deadline"]);
+    let mut listing = Listing::new(
+        context.format,
+        &["order", "placed", "state", "total", "refunded", "deadline"],
+    );
     while limit > 0 {
         let mut page: Vec<Order> = chain.mall(query.clone()).await?;
         page.truncate(limit);
         listing.page(&page, |order| {
-            let [placed, deadline] = [order.history.first().map(|first| first.at_ms), order.deadline_ms]
-                .map(|at| at.map(time).unwrap_or_default());
+            let [placed, deadline] = [
+                order.history.first().map(|first| first.at_ms),
+                order.deadline_ms,
+            ]
+            .map(|at| at.map(time).unwrap_or_default());
             vec![
                 order.id.to_string(),
                 placed,
@@ -271,7 +352,9 @@ async fn list(
                 deadline,
             ]
         })?;
-        let Some(last) = page.get(PAGE_SIZE - 1) else { break };
+        let Some(last) = page.get(PAGE_SIZE - 1) else {
+            break;
+        };
         (limit, query) = (limit - page.len(), query.after(last.id));
     }
     listing.end()
@@ -279,8 +362,12 @@ async fn list(
 
 /// Returns the service and the key that signs in, unless the command uses the store directly.
 fn through(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<Through> {
-    let key = key.ok_or_else(|| Failure::usage("the mailbox needs a key to sign in").hint("pass --key"));
-    mailbox.url.map(|service| Ok((service, load(key?)?))).transpose()
+    let key =
+        key.ok_or_else(|| Failure::usage("the mailbox needs a key to sign in").hint("pass --key"));
+    mailbox
+        .url
+        .map(|service| Ok((service, load(key?)?)))
+        .transpose()
 }
 
 type Through = Option<(wmall_mail::ServiceUrl, KeyFile)>;
@@ -293,7 +380,9 @@ async fn address(
     through: Through,
 ) -> Outcome {
     let OrderDetails { order, charges, .. } = chain.order_details(id).await?;
-    if order.delivery.is_none() && charges.is_some_and(|charges| charges.fulfilment != Fulfilment::Shipping) {
+    if order.delivery.is_none()
+        && charges.is_some_and(|charges| charges.fulfilment != Fulfilment::Shipping)
+    {
         return Err(Failure::check(
             "not_found",
             format!("order {id} is a pick-up or a service, and needs no address"),
@@ -304,18 +393,21 @@ async fn address(
         Some((service, key)) => Mailbox::new(service, chain, key).address(&order).await?,
         None => context.connect().await?.sealed_address(&order).await?,
     };
-    let address = sealed.map(|file| file.open(secrets)).transpose()?.ok_or_else(|| {
-        let why = if order.delivery.is_some() {
-            "is not in the store; it may have been deleted"
-        } else {
-            "was not given"
-        };
-        Failure::check("not_found", format!("the address of order {id} {why}"))
-            .hint("if the order is not shipped yet, reject it")
-    })?;
-    context
-        .format
-        .print(&Address { address }, |found| Vec::from_iter(printable_lines(&found.address)).join("\n"))
+    let address = sealed
+        .map(|file| file.open(secrets))
+        .transpose()?
+        .ok_or_else(|| {
+            let why = if order.delivery.is_some() {
+                "is not in the store; it may have been deleted"
+            } else {
+                "was not given"
+            };
+            Failure::check("not_found", format!("the address of order {id} {why}"))
+                .hint("if the order is not shipped yet, reject it")
+        })?;
+    context.format.print(&Address { address }, |found| {
+        Vec::from_iter(printable_lines(&found.address)).join("\n")
+    })
 }
 
 async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Through) -> Outcome {
@@ -330,12 +422,22 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Throug
         Some(_) if let Some((service, key)) = &through => {
             Mailbox::new(service, chain, key).forget_address(id).await?
         }
-        Some(delivery) => context.connect().await?.delete_address(&order.buyer, delivery).await?,
+        Some(delivery) => {
+            context
+                .connect()
+                .await?
+                .delete_address(&order.buyer, delivery)
+                .await?
+        }
         None => false,
     };
     context.confirm(format!(
         "the address of order {id} {}",
-        if was_stored { "is deleted" } else { "is not stored" }
+        if was_stored {
+            "is deleted"
+        } else {
+            "is not stored"
+        }
     ));
     Ok(())
 }
@@ -344,10 +446,19 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
     let (args, step) = match command {
         OrderCommand::Place(args) => return place(context, chain, *args).await,
         OrderCommand::Show { order } => {
-            return context.format.print(&chain.order_details(order).await?, describe);
+            return context
+                .format
+                .print(&chain.order_details(order).await?, describe);
         }
-        OrderCommand::Ls { whose, open, limit } => return list(context, chain, whose, open, limit).await,
-        OrderCommand::Address { order, key, address_secret, mailbox } => {
+        OrderCommand::Ls { whose, open, limit } => {
+            return list(context, chain, whose, open, limit).await;
+        }
+        OrderCommand::Address {
+            order,
+            key,
+            address_secret,
+            mailbox,
+        } => {
             let through = through(mailbox, key.as_deref())?;
             let secrets = match load_secret(address_secret.as_deref())? {
                 Some(secret) => vec![secret],
@@ -355,37 +466,88 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
             };
             return address(context, chain, order, &secrets, through).await;
         }
-        OrderCommand::Forget { order, key, mailbox } => {
+        OrderCommand::Forget {
+            order,
+            key,
+            mailbox,
+        } => {
             return forget(context, chain, order, through(mailbox, key.as_deref())?).await;
         }
         OrderCommand::Notices { account, since } => {
             let since_ms = now_ms().saturating_sub(since.as_millis() as u64);
-            let all: Vec<OrderNotice> =
-                chain.mall(Query::Notices { account: id_of(account)?, since_ms }).await?;
+            let all: Vec<OrderNotice> = chain
+                .mall(Query::Notices {
+                    account: id_of(account)?,
+                    since_ms,
+                })
+                .await?;
             let row = |one: &OrderNotice| {
-                vec![time(one.at_ms), one.order.to_string(), name_of(one.state), printable(&one.note)]
+                vec![
+                    time(one.at_ms),
+                    one.order.to_string(),
+                    name_of(one.state),
+                    printable(&one.note),
+                ]
             };
-            return context
-                .format
-                .print(&all, |all| table(&["time", "order", "state", "note"], all.iter().map(row)));
+            return context.format.print(&all, |all| {
+                table(&["time", "order", "state", "note"], all.iter().map(row))
+            });
         }
         OrderCommand::Accept(args) => (args, Step::Accept),
         OrderCommand::Reject { args, reason } => (args, Step::Reject { reason }),
         OrderCommand::Cancel(args) => (args, Step::Cancel),
         OrderCommand::Ship { args, tracking } => (args, Step::Ship { tracking }),
         OrderCommand::Receive(args) => (args, Step::Receive),
-        OrderCommand::Return { args, lines, reason } => (args, Step::Return { lines, reason }),
+        OrderCommand::Return {
+            args,
+            lines,
+            reason,
+        } => (args, Step::Return { lines, reason }),
         OrderCommand::Keep(args) => (args, Step::WithdrawReturn),
-        OrderCommand::Refund { args, no_restock, all: true } => {
-            (args, Step::RefundAll { restock: !no_restock })
-        }
-        OrderCommand::Refund { args, no_restock, .. } => (args, Step::Refund { restock: !no_restock }),
+        OrderCommand::Refund {
+            args,
+            no_restock,
+            all: true,
+        } => (
+            args,
+            Step::RefundAll {
+                restock: !no_restock,
+            },
+        ),
+        OrderCommand::Refund {
+            args, no_restock, ..
+        } => (
+            args,
+            Step::Refund {
+                restock: !no_restock,
+            },
+        ),
         OrderCommand::Dispute { args, reason } => (args, Step::Dispute { reason }),
-        OrderCommand::Rule { args, refund, penalty, reason } => {
-            (args, Step::Rule { refund, penalty, reason })
-        }
+        OrderCommand::Rule {
+            args,
+            refund,
+            penalty,
+            reason,
+        } => (
+            args,
+            Step::Rule {
+                refund,
+                penalty,
+                reason,
+            },
+        ),
         OrderCommand::Close(args) => (args, Step::Close),
         OrderCommand::Rate { args, sku, stars } => (args, Step::Rate { sku, stars }),
     };
-    execute(context, chain, Act::Update { order: args.order, step }.body(), &args.execute).await
+    execute(
+        context,
+        chain,
+        Act::Update {
+            order: args.order,
+            step,
+        }
+        .body(),
+        &args.execute,
+    )
+    .await
 }

@@ -16,7 +16,9 @@ pub(crate) enum PolicyCommand {
         merchant: MerchantOf,
     },
     /// Add a delivery method, or change the given terms of the one with this name.
-    #[command(after_help = "wmall mall policy delivery Post --fee 3.50 --free-from 50 --key shop.key")]
+    #[command(
+        after_help = "wmall mall policy delivery Post --fee 3.50 --free-from 50 --key shop.key"
+    )]
     Delivery {
         /// The name that buyers choose.
         name: String,
@@ -82,49 +84,88 @@ pub(crate) enum PolicyCommand {
 }
 
 pub(super) fn place(location: &str) -> String {
-    if location.is_empty() { "(main)".into() } else { printable(location) }
+    if location.is_empty() {
+        "(main)".into()
+    } else {
+        printable(location)
+    }
 }
 
 async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
     let policy = chain.shop_policy(&merchant.account(chain).await?).await?;
     let mut buyers = "anyone".to_string();
-    if let Some(Verification { purpose, is_anonymous }) = &policy.verification {
+    if let Some(Verification {
+        purpose,
+        is_anonymous,
+    }) = &policy.verification
+    {
         let terms = chain.purpose(purpose).await?.terms;
-        let how = if *is_anonymous { "enrolled in" } else { "that meet" };
+        let how = if *is_anonymous {
+            "enrolled in"
+        } else {
+            "that meet"
+        };
         let [issuer, owner] = [terms.issuer, purpose.owner].map(|account| account.address());
-        let values =
-            String::from_iter(terms.requires.iter().flatten().map(|value| format!(", as {value:?}")));
+        let values = String::from_iter(
+            terms
+                .requires
+                .iter()
+                .flatten()
+                .map(|value| format!(", as {value:?}")),
+        );
         buyers = format!(
             "holders certified by {issuer}{values}, {how} the purpose {:?} of {owner}; nobody after {}",
             purpose.name,
             time(terms.until_ms)
         );
     }
-    context.format.print(&policy, |Policy { methods, locations, second_level_bps, .. }| {
-        let head = fields([
-            ("buyers", buyers),
-            (
-                "locations",
-                Vec::from_iter([&String::new()].into_iter().chain(locations).map(|name| place(name)))
+    context.format.print(
+        &policy,
+        |Policy {
+             methods,
+             locations,
+             second_level_bps,
+             ..
+         }| {
+            let head = fields([
+                ("buyers", buyers),
+                (
+                    "locations",
+                    Vec::from_iter(
+                        [&String::new()]
+                            .into_iter()
+                            .chain(locations)
+                            .map(|name| place(name)),
+                    )
                     .join(", "),
-            ),
-            ("second level", format!("{}% of a commission", trimmed((*second_level_bps).into(), 2))),
-        ]);
-        let row = |one: &DeliveryMethod| {
-            let kind = if one.is_pickup { "pickup" } else { "shipping" };
-            vec![
-                printable(&one.name),
-                kind.into(),
-                point(one.fee),
-                one.free_from.map(point).unwrap_or_default(),
-                place(&one.location),
-            ]
-        };
-        format!(
-            "{head}\n{}",
-            table(&["method", "kind", "fee", "free from", "location"], methods.iter().map(row))
-        )
-    })
+                ),
+                (
+                    "second level",
+                    format!(
+                        "{}% of a commission",
+                        trimmed((*second_level_bps).into(), 2)
+                    ),
+                ),
+            ]);
+            let row = |one: &DeliveryMethod| {
+                let kind = if one.is_pickup { "pickup" } else { "shipping" };
+                vec![
+                    printable(&one.name),
+                    kind.into(),
+                    point(one.fee),
+                    one.free_from.map(point).unwrap_or_default(),
+                    place(&one.location),
+                ]
+            };
+            format!(
+                "{head}\n{}",
+                table(
+                    &["method", "kind", "fee", "free from", "location"],
+                    methods.iter().map(row)
+                )
+            )
+        },
+    )
 }
 
 fn remove_from<T>(all: &mut Vec<T>, is_it: impl Fn(&T) -> bool) -> Outcome {
@@ -146,10 +187,21 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
     let merchant = acting.merchant(chain).await?;
     let mut policy = chain.shop_policy(&merchant).await?;
     match command {
-        Delivery { ref name, remove: true, .. } => {
-            remove_from(&mut policy.methods, |method| method.name == *name)?
-        }
-        Delivery { ref name, fee, free_from, pickup, ref location, reset, default, .. } => {
+        Delivery {
+            ref name,
+            remove: true,
+            ..
+        } => remove_from(&mut policy.methods, |method| method.name == *name)?,
+        Delivery {
+            ref name,
+            fee,
+            free_from,
+            pickup,
+            ref location,
+            reset,
+            default,
+            ..
+        } => {
             let known = policy
                 .methods
                 .iter()
@@ -163,20 +215,40 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 free_from: free_from.or(known.free_from),
                 location: location.clone().unwrap_or(known.location),
             });
-            policy.methods.sort_by_key(|method| default && method.name != *name);
+            policy
+                .methods
+                .sort_by_key(|method| default && method.name != *name);
         }
-        Location { ref name, remove: true, .. } => {
+        Location {
+            ref name,
+            remove: true,
+            ..
+        } => {
             remove_from(&mut policy.locations, |known| known == name)?;
             context.confirm(
                 "note: any stock stays there until you run `wmall mall inventory move` or `write-off`",
             );
         }
-        Location { ref name, .. } if !policy.locations.contains(name) => policy.locations.push(name.clone()),
-        Verify { ref purpose, anonymous, .. } => {
-            let pseudonyms = |policy: &Policy| policy.verification.clone().filter(|known| known.is_anonymous);
+        Location { ref name, .. } if !policy.locations.contains(name) => {
+            policy.locations.push(name.clone())
+        }
+        Verify {
+            ref purpose,
+            anonymous,
+            ..
+        } => {
+            let pseudonyms = |policy: &Policy| {
+                policy
+                    .verification
+                    .clone()
+                    .filter(|known| known.is_anonymous)
+            };
             let before = pseudonyms(&policy);
             policy.verification = purpose.clone().map(|name| Verification {
-                purpose: PurposeId { owner: merchant, name },
+                purpose: PurposeId {
+                    owner: merchant,
+                    name,
+                },
                 is_anonymous: anonymous,
             });
             if pseudonyms(&policy) != before {
@@ -188,5 +260,11 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
         SecondLevel { percent, .. } => policy.second_level_bps = percent,
         Show { .. } | Location { .. } => {}
     }
-    execute(context, chain, Act::SetPolicy { merchant, policy }.body(), &acting.execute).await
+    execute(
+        context,
+        chain,
+        Act::SetPolicy { merchant, policy }.body(),
+        &acting.execute,
+    )
+    .await
 }

@@ -60,9 +60,19 @@ impl CouponArgs {
         Some(Coupon {
             code: self.code.clone(),
             discount: self.discount.or(known.map(|old| old.discount))?,
-            min_total: self.min_total.or(known.map(|old| old.min_total)).unwrap_or(0),
-            from_ms: self.from.map(|from| from.start_ms).or(known.map(|old| old.from_ms)).unwrap_or(0),
-            until_ms: self.to.map(|to| to.end_ms).or(known.map(|old| old.until_ms))?,
+            min_total: self
+                .min_total
+                .or(known.map(|old| old.min_total))
+                .unwrap_or(0),
+            from_ms: self
+                .from
+                .map(|from| from.start_ms)
+                .or(known.map(|old| old.from_ms))
+                .unwrap_or(0),
+            until_ms: self
+                .to
+                .map(|to| to.end_ms)
+                .or(known.map(|old| old.until_ms))?,
             max_uses: self.max_uses.or(known.and_then(|old| old.max_uses)),
             per_buyer: self.per_buyer.or(known.and_then(|old| old.per_buyer)),
         })
@@ -94,24 +104,46 @@ pub(crate) enum CouponCommand {
 
 pub(super) async fn sale(context: &Context, chain: &ChainClient, args: SaleArgs) -> Outcome {
     let markdown = |text: String| {
-        let Some(until) = args.to else { return Ok(Markdown { sku: text, sale: None }) };
-        let (sku, price) = text.rsplit_once('=').ok_or("write a SKU and its price, such as MUG=9.90")?;
+        let Some(until) = args.to else {
+            return Ok(Markdown {
+                sku: text,
+                sale: None,
+            });
+        };
+        let (sku, price) = text
+            .rsplit_once('=')
+            .ok_or("write a SKU and its price, such as MUG=9.90")?;
         let from_ms = args.from.map_or(0, |from| from.start_ms);
         Ok(Markdown {
             sku: sku.trim().into(),
-            sale: Some(SalePrice { price: parse_point(price.trim())?, from_ms, until_ms: until.end_ms }),
+            sale: Some(SalePrice {
+                price: parse_point(price.trim())?,
+                from_ms,
+                until_ms: until.end_ms,
+            }),
         })
     };
-    let markdowns =
-        args.prices.into_iter().map(markdown).collect::<Result<_, String>>().map_err(Failure::usage)?;
-    let act = Act::SetSales { merchant: args.acting.merchant(chain).await?, markdowns };
+    let markdowns = args
+        .prices
+        .into_iter()
+        .map(markdown)
+        .collect::<Result<_, String>>()
+        .map_err(Failure::usage)?;
+    let act = Act::SetSales {
+        merchant: args.acting.merchant(chain).await?,
+        markdowns,
+    };
     execute(context, chain, act.body(), &args.acting.execute).await
 }
 
 fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
         .map(|limit| limit.map(|limit| limit.to_string()).unwrap_or_default());
-    let from = if coupon.from_ms == 0 { String::new() } else { time(coupon.from_ms) };
+    let from = if coupon.from_ms == 0 {
+        String::new()
+    } else {
+        time(coupon.from_ms)
+    };
     let discount = Part::from(coupon.discount).to_string();
     vec![
         printable(&coupon.code),
@@ -125,28 +157,58 @@ fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     ]
 }
 
-pub(super) async fn coupon(context: &Context, chain: &ChainClient, command: CouponCommand) -> Outcome {
+pub(super) async fn coupon(
+    context: &Context,
+    chain: &ChainClient,
+    command: CouponCommand,
+) -> Outcome {
     let (act, acting) = match command {
         CouponCommand::Set(args) => {
             let merchant = args.acting.merchant(chain).await?;
-            let known: Option<IssuedCoupon> =
-                chain.mall(Query::Coupon { merchant, code: args.code.clone() }).await?;
-            let coupon = args.apply(known.map(|known| known.coupon).as_ref()).ok_or_else(|| {
-                Failure::usage("a new coupon needs a discount and a last day")
-                    .hint("give --discount and --to")
-            })?;
+            let known: Option<IssuedCoupon> = chain
+                .mall(Query::Coupon {
+                    merchant,
+                    code: args.code.clone(),
+                })
+                .await?;
+            let coupon = args
+                .apply(known.map(|known| known.coupon).as_ref())
+                .ok_or_else(|| {
+                    Failure::usage("a new coupon needs a discount and a last day")
+                        .hint("give --discount and --to")
+                })?;
             (Act::SetCoupon { merchant, coupon }, args.acting)
         }
-        CouponCommand::End { code, acting } => {
-            (Act::EndCoupon { merchant: acting.merchant(chain).await?, code }, acting)
-        }
+        CouponCommand::End { code, acting } => (
+            Act::EndCoupon {
+                merchant: acting.merchant(chain).await?,
+                code,
+            },
+            acting,
+        ),
         CouponCommand::Ls { merchant } => {
             let merchant = merchant.account(chain).await?;
             let fetch = async |last: Option<IssuedCoupon>| {
-                Ok(chain.mall(Query::Coupons { merchant, after: last.map(|last| last.coupon.code) }).await?)
+                Ok(chain
+                    .mall(Query::Coupons {
+                        merchant,
+                        after: last.map(|last| last.coupon.code),
+                    })
+                    .await?)
             };
-            let columns = &["code", "discount", "minimum", "from", "until", "uses", "max uses", "per buyer"];
-            return Listing::new(context.format, columns).after_last(fetch, row).await;
+            let columns = &[
+                "code",
+                "discount",
+                "minimum",
+                "from",
+                "until",
+                "uses",
+                "max uses",
+                "per buyer",
+            ];
+            return Listing::new(context.format, columns)
+                .after_last(fetch, row)
+                .await;
         }
     };
     execute(context, chain, act.body(), &acting.execute).await

@@ -1,6 +1,8 @@
 //! `wmall data report`: the reports that data providers sell.
 
-use wmall_chain_runtime::mall::{Act, DataProvider, Detail, ProviderReport, Query, ReportPrices, ReportRow};
+use wmall_chain_runtime::mall::{
+    Act, DataProvider, Detail, ProviderReport, Query, ReportPrices, ReportRow,
+};
 use wmall_chain_runtime::members;
 
 use crate::cmd::chain::prelude::*;
@@ -95,26 +97,52 @@ pub(crate) enum ProviderCommand {
 
 impl WhichReport {
     async fn until_ms(&self, chain: &ChainClient, member: AccountId) -> Outcome<u64> {
-        let all: Vec<ProviderReport> =
-            chain.mall(Query::ProviderReports { provider: self.provider, member, at_ms: now_ms() }).await?;
-        self.id.or(all.first().map(|newest| newest.until_ms)).ok_or_else(|| {
-            Failure::check("not_found", "this provider has no report")
-                .hint("a report appears after a period with 20 buyers")
-        })
+        let all: Vec<ProviderReport> = chain
+            .mall(Query::ProviderReports {
+                provider: self.provider,
+                member,
+                at_ms: now_ms(),
+            })
+            .await?;
+        self.id
+            .or(all.first().map(|newest| newest.until_ms))
+            .ok_or_else(|| {
+                Failure::check("not_found", "this provider has no report")
+                    .hint("a report appears after a period with 20 buyers")
+            })
     }
 }
 
-async fn show(context: &Context, chain: &ChainClient, member: AccountId, which: WhichReport) -> Outcome {
-    let WhichReport { provider, detail, .. } = which;
+async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    member: AccountId,
+    which: WhichReport,
+) -> Outcome {
+    let WhichReport {
+        provider, detail, ..
+    } = which;
     let until_ms = which.until_ms(chain, member).await?;
-    let rows: Option<Vec<ReportRow>> =
-        chain.mall(Query::ProviderReport { provider, member, until_ms, detail }).await?;
+    let rows: Option<Vec<ReportRow>> = chain
+        .mall(Query::ProviderReport {
+            provider,
+            member,
+            until_ms,
+            detail,
+        })
+        .await?;
     let rows = rows.ok_or_else(|| {
-        Failure::check("not_found", "the member has not bought this level of the report")
-            .hint("run `wmall data report buy`")
+        Failure::check(
+            "not_found",
+            "the member has not bought this level of the report",
+        )
+        .hint("run `wmall data report buy`")
     })?;
     let name = |name: &Option<String>, level| {
-        printable(name.as_deref().unwrap_or(if detail < level { "(all)" } else { "(others)" }))
+        printable(
+            name.as_deref()
+                .unwrap_or(if detail < level { "(all)" } else { "(others)" }),
+        )
     };
     let row = |row: &ReportRow| {
         vec![
@@ -125,28 +153,59 @@ async fn show(context: &Context, chain: &ChainClient, member: AccountId, which: 
         ]
     };
     context.confirm("note: figures are rounded, and groups of fewer than 20 buyers are left out");
-    context.format.print(&rows, |all| table(&["category", "product", "units", "sales"], all.iter().map(row)))
+    context.format.print(&rows, |all| {
+        table(
+            &["category", "product", "units", "sales"],
+            all.iter().map(row),
+        )
+    })
 }
 
-pub(super) async fn run(context: &Context, chain: &ChainClient, command: ProviderCommand) -> Outcome {
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: ProviderCommand,
+) -> Outcome {
     let providers = chain.mall::<Vec<DataProvider>>(Query::Providers);
     let (act, args) = match command {
         ProviderCommand::Providers => {
-            let row = |DataProvider { account, prices, .. }: &DataProvider| {
-                vec![account.address(), point(prices.market), point(prices.category), point(prices.product)]
+            let row = |DataProvider {
+                           account, prices, ..
+                       }: &DataProvider| {
+                vec![
+                    account.address(),
+                    point(prices.market),
+                    point(prices.category),
+                    point(prices.product),
+                ]
             };
             return context.format.print(&providers.await?, |all| {
-                table(&["provider", "market", "category", "product"], all.iter().map(row))
+                table(
+                    &["provider", "market", "category", "product"],
+                    all.iter().map(row),
+                )
             });
         }
-        ProviderCommand::Admit { account, remove, out } => {
-            let act = members::Act::SetDataProvider { account, is_admitted: !remove };
+        ProviderCommand::Admit {
+            account,
+            remove,
+            out,
+        } => {
+            let act = members::Act::SetDataProvider {
+                account,
+                is_admitted: !remove,
+            };
             return propose(context, chain, act.body(), &out).await;
         }
         ProviderCommand::Ls { merchant, provider } => {
             let member = merchant.account(chain).await?;
-            let all: Vec<ProviderReport> =
-                chain.mall(Query::ProviderReports { provider, member, at_ms: now_ms() }).await?;
+            let all: Vec<ProviderReport> = chain
+                .mall(Query::ProviderReports {
+                    provider,
+                    member,
+                    at_ms: now_ms(),
+                })
+                .await?;
             let row = |one: &ProviderReport| {
                 vec![
                     one.until_ms.to_string(),
@@ -155,19 +214,37 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: Provide
                     one.bought.map(name_of).unwrap_or_default(),
                 ]
             };
-            return context
-                .format
-                .print(&all, |all| table(&["id", "from", "until", "bought"], all.iter().map(row)));
+            return context.format.print(&all, |all| {
+                table(&["id", "from", "until", "bought"], all.iter().map(row))
+            });
         }
         ProviderCommand::Show { merchant, which } => {
             return show(context, chain, merchant.account(chain).await?, which).await;
         }
-        ProviderCommand::Offer { market, category, product, execute } => {
-            (Act::OfferReports(ReportPrices { market, category, product }), execute)
-        }
-        ProviderCommand::Share { provider, execute, .. } => (Act::ShareSales { provider }, execute),
-        ProviderCommand::Buy { which, max_price, acting } => {
-            let WhichReport { provider, detail, .. } = which;
+        ProviderCommand::Offer {
+            market,
+            category,
+            product,
+            execute,
+        } => (
+            Act::OfferReports(ReportPrices {
+                market,
+                category,
+                product,
+            }),
+            execute,
+        ),
+        ProviderCommand::Share {
+            provider, execute, ..
+        } => (Act::ShareSales { provider }, execute),
+        ProviderCommand::Buy {
+            which,
+            max_price,
+            acting,
+        } => {
+            let WhichReport {
+                provider, detail, ..
+            } = which;
             let member = acting.merchant(chain).await?;
             let price = providers
                 .await?

@@ -53,16 +53,32 @@ pub(crate) enum ReportCommand {
 pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Outcome {
     let days = Day::range(args.from, args.to, now_ms());
     if days.is_empty() {
-        return Err(Failure::usage("the first day is after the last one").hint("correct --from or --to"));
+        return Err(
+            Failure::usage("the first day is after the last one").hint("correct --from or --to")
+        );
     }
-    let report = SalesReport::read(chain, args.merchant.account(chain).await?, days, args.by).await?;
+    let report =
+        SalesReport::read(chain, args.merchant.account(chain).await?, days, args.by).await?;
     if let Some(file) = &args.out {
-        replace(file, &report.csv().map_err(|error| Failure::local("cannot format the report", &error))?)?;
+        replace(
+            file,
+            &report
+                .csv()
+                .map_err(|error| Failure::local("cannot format the report", &error))?,
+        )?;
         context.confirm(format!("saved {}", file.display()));
     }
     context.format.print(
         &report,
-        |SalesReport { orders, sales, refunds, fee, commissions, proceeds, rows }| {
+        |SalesReport {
+             orders,
+             sales,
+             refunds,
+             fee,
+             commissions,
+             proceeds,
+             rows,
+         }| {
             let row = |row: &SalesRow| {
                 let counts = [row.quantity, row.returned].map(|units| units.to_string());
                 [
@@ -85,7 +101,9 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
             format!(
                 "{}\n\n{}",
                 table(
-                    &["day", "sku", "name", "quantity", "returned", "sales", "refunds"],
+                    &[
+                        "day", "sku", "name", "quantity", "returned", "sales", "refunds"
+                    ],
                     rows.iter().map(row)
                 ),
                 fields(totals)
@@ -95,8 +113,12 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
 }
 
 async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Outcome<Report> {
-    let all: Vec<Report> =
-        chain.mall(Query::Reports { merchant, at_ms: id.unwrap_or(u64::MAX).min(now_ms()) }).await?;
+    let all: Vec<Report> = chain
+        .mall(Query::Reports {
+            merchant,
+            at_ms: id.unwrap_or(u64::MAX).min(now_ms()),
+        })
+        .await?;
     all.into_iter().find(|report| id.is_none_or(|id| id == report.until_ms)).ok_or_else(|| {
         Failure::check("not_found", "there is no such report").hint(
             "a report appears after a period in which a category had 20 buyers; see `wmall mall report ls`",
@@ -107,38 +129,80 @@ async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> O
 pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportCommand) -> Outcome {
     match command {
         ReportCommand::Ls { merchant } => {
-            let query = Query::Reports { merchant: merchant.account(chain).await?, at_ms: now_ms() };
-            let row = |Report { from_ms, until_ms, price, is_bought }: &Report| {
+            let query = Query::Reports {
+                merchant: merchant.account(chain).await?,
+                at_ms: now_ms(),
+            };
+            let row = |Report {
+                           from_ms,
+                           until_ms,
+                           price,
+                           is_bought,
+                       }: &Report| {
                 vec![
                     until_ms.to_string(),
                     time(*from_ms),
                     time(*until_ms),
-                    if *is_bought { "bought".into() } else { point(*price) },
+                    if *is_bought {
+                        "bought".into()
+                    } else {
+                        point(*price)
+                    },
                 ]
             };
             let all: Vec<Report> = chain.mall(query).await?;
-            context.format.print(&all, |all| table(&["id", "from", "until", "price"], all.iter().map(row)))
+            context.format.print(&all, |all| {
+                table(&["id", "from", "until", "price"], all.iter().map(row))
+            })
         }
         ReportCommand::Buy { id, acting } => {
             let merchant = acting.merchant(chain).await?;
-            let Report { until_ms, price: limit, .. } = offered(chain, merchant, id).await?;
-            execute(context, chain, Act::BuyReport { merchant, until_ms, limit }.body(), &acting.execute)
-                .await
+            let Report {
+                until_ms,
+                price: limit,
+                ..
+            } = offered(chain, merchant, id).await?;
+            execute(
+                context,
+                chain,
+                Act::BuyReport {
+                    merchant,
+                    until_ms,
+                    limit,
+                }
+                .body(),
+                &acting.execute,
+            )
+            .await
         }
         ReportCommand::Show { merchant, id } => {
             let merchant = merchant.account(chain).await?;
             let until_ms = offered(chain, merchant, id).await?.until_ms;
-            let groups: Option<Vec<Group>> = chain.mall(Query::Report { merchant, until_ms }).await?;
+            let groups: Option<Vec<Group>> =
+                chain.mall(Query::Report { merchant, until_ms }).await?;
             let groups = groups.ok_or_else(|| {
                 Failure::check("not_found", "the merchant has not bought this report")
                     .hint(format!("run `wmall mall report buy {until_ms}`"))
             })?;
-            let row = |Group { category, buyers, units, sales }: &Group| {
-                vec![printable(category), buyers.to_string(), units.to_string(), point(*sales)]
+            let row = |Group {
+                           category,
+                           buyers,
+                           units,
+                           sales,
+                       }: &Group| {
+                vec![
+                    printable(category),
+                    buyers.to_string(),
+                    units.to_string(),
+                    point(*sales),
+                ]
             };
-            context
-                .format
-                .print(&groups, |all| table(&["category", "buyers", "units", "sales"], all.iter().map(row)))
+            context.format.print(&groups, |all| {
+                table(
+                    &["category", "buyers", "units", "sales"],
+                    all.iter().map(row),
+                )
+            })
         }
     }
 }

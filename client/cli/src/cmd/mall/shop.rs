@@ -49,7 +49,9 @@ pub(crate) struct StockArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum MallCommand {
     /// Open your shop and pay its stake, or change its terms. Terms that are not given stay as they are.
-    #[command(after_help = "wmall mall open --address-bucket addresses --referral 5 --earn 1 --key shop.key")]
+    #[command(
+        after_help = "wmall mall open --address-bucket addresses --referral 5 --earn 1 --key shop.key"
+    )]
     Open(OpenArgs),
     /// Stop taking orders. Open orders continue.
     #[command(after_help = "wmall mall close --key shop.key")]
@@ -93,7 +95,12 @@ pub(crate) enum MallCommand {
         #[command(flatten)]
         change: StockArgs,
         /// Your own id for the change. It counts once, so running the command again is safe.
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         reference: String,
         #[command(flatten)]
         acting: Acting,
@@ -158,7 +165,9 @@ pub(crate) enum MallCommand {
 
 /// Rejects a bucket that does not exist. A merchant without access to the store cannot check, and may go on.
 async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
-    let Ok(store) = context.connect().await else { return Ok(()) };
+    let Ok(store) = context.connect().await else {
+        return Ok(());
+    };
     match store.bucket(name.clone()).await {
         Err(missing) if missing.code() == ErrorCode::NotFound => {
             let hint = format!("create it with `wmall bucket create {name} --undelete 0s`");
@@ -178,17 +187,23 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
         check_bucket(context, bucket).await?;
     }
     let merchant = key.account();
-    let known = chain.table_entry(&SHOPS, &merchant).await?.map(|shop| shop.terms);
+    let known = chain
+        .table_entry(&SHOPS, &merchant)
+        .await?
+        .map(|shop| shop.terms);
     let kept_key = known
         .as_ref()
         .filter(|_| !args.new_address_key)
         .map(|old| old.address_key)
         .filter(|key| *key != [0; 32]);
-    let (address_bucket, referral_bps, earn) =
-        known.map(|old| (old.address_bucket, old.referral_bps, old.earn)).unwrap_or_default();
+    let (address_bucket, referral_bps, earn) = known
+        .map(|old| (old.address_bucket, old.referral_bps, old.earn))
+        .unwrap_or_default();
     let terms = Terms {
         address_key: kept_key.unwrap_or_else(|| AddressSecret::of(&key).public()),
-        address_bucket: args.address_bucket.map_or(address_bucket, |bucket| bucket.to_string()),
+        address_bucket: args
+            .address_bucket
+            .map_or(address_bucket, |bucket| bucket.to_string()),
         referral_bps: args.referral.unwrap_or(referral_bps),
         earn: match &args.earn {
             Some(points) => parse_amount(points, chain.points(&merchant).await?.decimals)?,
@@ -204,7 +219,10 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         0 => "nothing".into(),
         units => {
             let asset = chain.points(&shop.merchant).await?.asset;
-            format!("{} per POINT", Labels::of(chain, [asset]).await.show(asset, units))
+            format!(
+                "{} per POINT",
+                Labels::of(chain, [asset]).await.show(asset, units)
+            )
         }
     };
     let required = chain.parameter(&STAKE).await?;
@@ -212,27 +230,42 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         (false, _) => "closed".into(),
         (true, 0) => "open".into(),
         (true, missing) => {
-            format!("takes no orders until `wmall mall open` adds {} POINT to its stake", point(missing))
+            format!(
+                "takes no orders until `wmall mall open` adds {} POINT to its stake",
+                point(missing)
+            )
         }
     };
-    context.format.print(&shop, |Shop { merchant, stake, terms, ratings, .. }| {
-        fields([
-            ("merchant", merchant.address()),
-            ("state", state.clone()),
-            ("stake", format!("{} POINT", point(*stake))),
-            ("rating", stars(*ratings)),
-            ("buyers earn", earned),
-            ("referral", format!("{}%", trimmed(terms.referral_bps.into(), 2))),
-            (
-                "addresses",
-                if terms.address_bucket.is_empty() {
-                    "not taken".into()
-                } else {
-                    format!("in the bucket {}", terms.address_bucket)
-                },
-            ),
-        ])
-    })
+    context.format.print(
+        &shop,
+        |Shop {
+             merchant,
+             stake,
+             terms,
+             ratings,
+             ..
+         }| {
+            fields([
+                ("merchant", merchant.address()),
+                ("state", state.clone()),
+                ("stake", format!("{} POINT", point(*stake))),
+                ("rating", stars(*ratings)),
+                ("buyers earn", earned),
+                (
+                    "referral",
+                    format!("{}%", trimmed(terms.referral_bps.into(), 2)),
+                ),
+                (
+                    "addresses",
+                    if terms.address_bucket.is_empty() {
+                        "not taken".into()
+                    } else {
+                        format!("in the bucket {}", terms.address_bucket)
+                    },
+                ),
+            ])
+        },
+    )
 }
 
 pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
@@ -245,29 +278,50 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
         MallCommand::Secret { out, sign } => {
             let saved = AddressSecret::of(&load(&sign.key)?).save(&out);
             saved.map_err(|error| Failure::local("cannot save the address secret", &error))?;
-            context
-                .confirm(format!("saved {}; whoever has it can read your buyers' addresses", out.display()));
+            context.confirm(format!(
+                "saved {}; whoever has it can read your buyers' addresses",
+                out.display()
+            ));
             Ok(())
         }
         MallCommand::Import(args) => catalogue::import(context, args).await,
         MallCommand::Ls { merchant } => catalogue::list(context, &chain()?, &merchant).await,
-        MallCommand::Stock { sku, change: StockArgs { add, remove, set }, reference, acting } => {
-            let change = add.map(StockChange::Add).or(remove.map(StockChange::Remove));
+        MallCommand::Stock {
+            sku,
+            change: StockArgs { add, remove, set },
+            reference,
+            acting,
+        } => {
+            let change = add
+                .map(StockChange::Add)
+                .or(remove.map(StockChange::Remove));
             let chain = chain()?;
             let change = change.unwrap_or(StockChange::Set(set.unwrap_or(0)));
-            let act = Act::Stock { merchant: acting.merchant(&chain).await?, sku, change, reference };
+            let act = Act::Stock {
+                merchant: acting.merchant(&chain).await?,
+                sku,
+                change,
+                reference,
+            };
             execute(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Delist { skus, acting } => {
             let chain = chain()?;
-            let act = Act::Delist { merchant: acting.merchant(&chain).await?, skus };
+            let act = Act::Delist {
+                merchant: acting.merchant(&chain).await?,
+                skus,
+            };
             execute(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Policy(command) => policy::run(context, &chain()?, command).await,
         MallCommand::Sale(args) => promotions::sale(context, &chain()?, args).await,
         MallCommand::Service { skus, off, acting } => {
             let chain = chain()?;
-            let act = Act::SetServices { merchant: acting.merchant(&chain).await?, skus, is_service: !off };
+            let act = Act::SetServices {
+                merchant: acting.merchant(&chain).await?,
+                skus,
+                is_service: !off,
+            };
             execute(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Coupon(command) => promotions::coupon(context, &chain()?, command).await,

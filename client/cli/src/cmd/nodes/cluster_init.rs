@@ -58,7 +58,12 @@ pub(crate) struct ClusterIssueArgs {
 
 pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
     let (dir, metadata, data, disk_bytes) = match command {
-        ClusterCommand::Init { dir, metadata, data, disk_bytes } => (dir, metadata, data, disk_bytes),
+        ClusterCommand::Init {
+            dir,
+            metadata,
+            data,
+            disk_bytes,
+        } => (dir, metadata, data, disk_bytes),
         ClusterCommand::Issue(args) => return issue(&args),
     };
     if !matches!(metadata.len(), 1 | 3 | 5) {
@@ -70,21 +75,36 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
     let mut nodes = Vec::new();
     for (i, text) in metadata.iter().enumerate() {
         let MetadataAddress { name, address } = text.clone();
-        let kind = NodeKind::MetadataNode { id: i as u64 + 1, join: join_address(&address), dashboard: None };
-        nodes.push(NodePlan { name, kind, address, ops: None });
+        let kind = NodeKind::MetadataNode {
+            id: i as u64 + 1,
+            join: join_address(&address),
+            dashboard: None,
+        };
+        nodes.push(NodePlan {
+            name,
+            kind,
+            address,
+            ops: None,
+        });
     }
     for text in &data {
         let malformed = || Failure::usage(format!("{text:?} is not NAME=HOST:PORT@ZONE"));
         let (node, zone) = text.rsplit_once('@').ok_or_else(malformed)?;
         let MetadataAddress { name, address } = node.parse().map_err(|_| malformed())?;
         let zone = ZoneName::new(zone).map_err(Failure::usage)?;
-        nodes.push(NodePlan { name, kind: NodeKind::DataNode { zone }, address, ops: None });
+        nodes.push(NodePlan {
+            name,
+            kind: NodeKind::DataNode { zone },
+            address,
+            ops: None,
+        });
     }
     let join = |node: &NodePlan| match &node.kind {
         NodeKind::MetadataNode { join, .. } => Some(join.clone()),
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {
-            None
-        }
+        NodeKind::DataNode { .. }
+        | NodeKind::Validator { .. }
+        | NodeKind::Gateway
+        | NodeKind::Explorer => None,
     };
     for (i, node) in nodes.iter().enumerate() {
         let clash = |n: &NodePlan| {
@@ -101,7 +121,10 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
             ));
         }
     }
-    let settings = Settings { max_bytes: disk_bytes, ..Settings::default() };
+    let settings = Settings {
+        max_bytes: disk_bytes,
+        ..Settings::default()
+    };
     let layout = write_cluster(&dir, &nodes, &settings)?;
     let folder = layout.root().display();
     line(&format!(
@@ -132,7 +155,10 @@ fn keep_earlier_keys(identity: &std::path::Path) -> Result<(), Failure> {
         .filter(|name| identity.join(name).exists())
     {
         crate::cmd::files::create_directory(&kept)?;
-        crate::cmd::files::write_secret(&kept.join(name), &crate::cmd::files::read(&identity.join(name))?)?;
+        crate::cmd::files::write_secret(
+            &kept.join(name),
+            &crate::cmd::files::read(&identity.join(name))?,
+        )?;
     }
     if kept.exists() {
         eprintln!("the earlier identity is kept in {}", kept.display());
@@ -146,7 +172,9 @@ fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);
     keep_earlier_keys(&args.out)?;
-    issuer.issue(&args.out, role, &args.name, args.lifetime).map_err(failed)?;
+    issuer
+        .issue(&args.out, role, &args.name, args.lifetime)
+        .map_err(failed)?;
     if role == Role::Metadata {
         let (certificate, key) = issuer.to_pem();
         Issuer::save(&args.out, &certificate, &key).map_err(failed)?;

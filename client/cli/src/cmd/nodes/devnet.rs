@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use wmall_devnet::{Devnet, InProcess, MAX_MERCHANTS, NodeKind, NodeView, Settings, UpOptions, demo};
+use wmall_devnet::{
+    Devnet, InProcess, MAX_MERCHANTS, NodeKind, NodeView, Settings, UpOptions, demo,
+};
 use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_proto::Scheme;
 use wmall_runtime::Shutdown;
@@ -92,7 +94,12 @@ pub(crate) enum DevnetCommand {
         #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
         pgs: u8,
         /// Local IP address that all nodes listen on.
-        #[arg(long, default_value = "127.0.0.1", value_name = "IP", env = "WMALL_DEVNET_IP")]
+        #[arg(
+            long,
+            default_value = "127.0.0.1",
+            value_name = "IP",
+            env = "WMALL_DEVNET_IP"
+        )]
         ip: std::net::IpAddr,
         /// Run all nodes inside this process, in the foreground.
         #[arg(long, conflicts_with = "detach")]
@@ -163,7 +170,8 @@ pub(crate) struct NodeOf {
 
 /// Returns the path of this executable, which the devnet's nodes run.
 fn binary() -> Result<PathBuf, Failure> {
-    std::env::current_exe().map_err(|e| Failure::local("cannot determine the path of this executable", &e))
+    std::env::current_exe()
+        .map_err(|e| Failure::local("cannot determine the path of this executable", &e))
 }
 
 pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(), Failure> {
@@ -201,7 +209,11 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             let options = UpOptions {
                 metadata,
                 data,
-                validators: if production && validators == 0 { 4 } else { validators },
+                validators: if production && validators == 0 {
+                    4
+                } else {
+                    validators
+                },
                 gateways: gateway,
                 explorer,
                 zones,
@@ -235,16 +247,24 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 up(&dir, &options, production).await
             }
         }
-        DevnetCommand::Party { name, dir, account, staff } => party(context, &dir, &name, account, staff),
+        DevnetCommand::Party {
+            name,
+            dir,
+            account,
+            staff,
+        } => party(context, &dir, &name, account, staff),
         DevnetCommand::Kill(node) => Ok(Devnet::open(&node.dir, &binary()?)?.kill(&node.node)?),
         DevnetCommand::Stop(node) => Ok(Devnet::open(&node.dir, &binary()?)?.stop(&node.node)?),
-        DevnetCommand::Start { node, wipe } => {
-            Ok(Devnet::open(&node.dir, &binary()?)?.start(&node.node, wipe).await?)
-        }
+        DevnetCommand::Start { node, wipe } => Ok(Devnet::open(&node.dir, &binary()?)?
+            .start(&node.node, wipe)
+            .await?),
         DevnetCommand::Status { dir } => {
             let nodes = Devnet::open(&dir, &binary()?)?.nodes();
             context.format.print(&nodes, |nodes| {
-                table(&["node", "role", "address", "http", "pid", "running"], nodes.iter().map(row))
+                table(
+                    &["node", "role", "address", "http", "pid", "running"],
+                    nodes.iter().map(row),
+                )
             })
         }
         DevnetCommand::Down { dir } => Ok(Devnet::open(&dir, &binary()?)?.down()?),
@@ -269,7 +289,14 @@ fn row(node: &NodeView) -> Vec<String> {
     };
     let running = if node.running { "yes" } else { "no" };
     let (address, http) = (entry.address.to_string(), entry.ops.to_string());
-    vec![entry.name.to_string(), role, address, http, entry.pid.to_string(), running.into()]
+    vec![
+        entry.name.to_string(),
+        role,
+        address,
+        http,
+        entry.pid.to_string(),
+        running.into(),
+    ]
 }
 
 async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), Failure> {
@@ -281,7 +308,10 @@ async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), 
     let said = announce(&devnet.layout().client());
     if options.detach {
         said?;
-        return line(&format!("`wmall devnet down --dir {}` stops it and deletes its data", dir.display()));
+        return line(&format!(
+            "`wmall devnet down --dir {}` stops it and deletes its data",
+            dir.display()
+        ));
     }
     // If stdout is closed, shut down as if Ctrl-C had been pressed.
     let said = said.and_then(|()| line("press Ctrl-C to stop it and delete its data"));
@@ -302,12 +332,17 @@ async fn up_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
 }
 
 fn announce(client: &Path) -> Result<(), Failure> {
-    line(&format!("the cluster is up: wmall --config {} status", client.display()))
+    line(&format!(
+        "the cluster is up: wmall --config {} status",
+        client.display()
+    ))
 }
 
 async fn wait_for_signal() -> Result<(), Failure> {
     let shutdown = Shutdown::new();
-    shutdown.on_signals().map_err(|e| Failure::local("cannot install signal handlers", &e))?;
+    shutdown
+        .on_signals()
+        .map_err(|e| Failure::local("cannot install signal handlers", &e))?;
     shutdown.requested().await;
     Ok(())
 }
@@ -329,7 +364,12 @@ fn party(
     };
     context.confirm(format!(
         "created {}",
-        if layout.is_production() { layout.party(name) } else { layout.key(name) }.display()
+        if layout.is_production() {
+            layout.party(name)
+        } else {
+            layout.key(name)
+        }
+        .display()
     ));
     line(&account.address())
 }

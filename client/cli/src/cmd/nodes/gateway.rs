@@ -41,28 +41,42 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
         std::path::absolute(path).map_err(|e| Failure::local("cannot resolve a TLS file", &e))
     };
     let tls = match args.tls_certificate.zip(args.tls_key) {
-        Some((certificate, key)) => {
-            Some(TlsFiles { certificate: absolute(certificate)?, key: absolute(key)?, callers: None })
-        }
+        Some((certificate, key)) => Some(TlsFiles {
+            certificate: absolute(certificate)?,
+            key: absolute(key)?,
+            callers: None,
+        }),
         None => None,
     };
     let config = Config {
         tls,
         allow_plain_http: args.allow_plain_http,
         ops: joining.ops.clone(),
-        ..Config::new(joining.name.clone(), joining.listen, joining.token.addresses())
+        ..Config::new(
+            joining.name.clone(),
+            joining.listen,
+            joining.token.addresses(),
+        )
     };
     config.validate().map_err(|why| {
         Failure::usage(why).hint("pass --tls-certificate and --tls-key, or --allow-plain-http")
     })?;
-    config.tls.clone().map(Tls::new).transpose().map_err(Failure::usage)?;
+    config
+        .tls
+        .clone()
+        .map(Tls::new)
+        .transpose()
+        .map_err(Failure::usage)?;
     joining.identity().await?;
     let file = joining.dir.join("gateway.toml");
     write_config(&file, config.to_text())?;
     said(&joining.name, "gateway", &file)
 }
 
-pub(crate) async fn gateway(context: &Context, command: RoleCommand<GatewayJoinArgs>) -> Result<(), Failure> {
+pub(crate) async fn gateway(
+    context: &Context,
+    command: RoleCommand<GatewayJoinArgs>,
+) -> Result<(), Failure> {
     match command {
         RoleCommand::Init(args) => init(args).await,
         RoleCommand::ShowConfig => show_config::<ConfigFile>(context),
@@ -71,13 +85,20 @@ pub(crate) async fn gateway(context: &Context, command: RoleCommand<GatewayJoinA
             node_config::report(
                 file,
                 "gateway",
-                wmall_gateway::check(&Config::load(file)?).map(|()| true).map_err(|e| e as _),
+                wmall_gateway::check(&Config::load(file)?)
+                    .map(|()| true)
+                    .map_err(|e| e as _),
             )
         }
         RoleCommand::Run { exit_with_parent } => {
             let file = context.role_config()?;
             let config = ConfigFile::load(file)?;
-            wmall_runtime::logging::init_node(&config.log, &config.traces, "gateway", config.name.as_str());
+            wmall_runtime::logging::init_node(
+                &config.log,
+                &config.traces,
+                "gateway",
+                config.name.as_str(),
+            );
             role::reload_on_hangup(file, config.clone(), ConfigFile::load)?;
             wmall_gateway::run_file(config, role::shutdown(exit_with_parent)?)
                 .await

@@ -25,7 +25,13 @@ use crate::output::line;
 pub(crate) struct JoinArgs {
     /// Join the cluster with this token from `wmall node token create`. The node's identity and configuration
     /// are generated, so --config is not needed.
-    #[arg(long, value_name = "TOKEN", env = "WMALL_TOKEN", hide_env_values = true, requires = "dir")]
+    #[arg(
+        long,
+        value_name = "TOKEN",
+        env = "WMALL_TOKEN",
+        hide_env_values = true,
+        requires = "dir"
+    )]
     pub(crate) join: Option<JoinToken>,
     /// Directory for the node's identity, configuration and data.
     #[arg(long, requires = "join")]
@@ -94,20 +100,42 @@ pub(super) struct Joining {
 
 impl Joining {
     pub(super) fn of(args: JoinArgs, role: Role) -> Result<Self, Failure> {
-        let JoinArgs { join, dir, name, listen, advertise, ops } = args;
-        let missing = |what: &str| Failure::usage(format!("{what} is required to join with a token"));
+        let JoinArgs {
+            join,
+            dir,
+            name,
+            listen,
+            advertise,
+            ops,
+        } = args;
+        let missing =
+            |what: &str| Failure::usage(format!("{what} is required to join with a token"));
         let token = join.ok_or_else(|| missing("--join"))?;
         if token.role != role {
-            return Err(JoinError::OtherRole { token: token.role, wanted: role }.into());
+            return Err(JoinError::OtherRole {
+                token: token.role,
+                wanted: role,
+            }
+            .into());
         }
-        let name = name.or_else(|| token.name.clone()).ok_or_else(|| missing("--name"))?;
+        let name = name
+            .or_else(|| token.name.clone())
+            .ok_or_else(|| missing("--name"))?;
         let dir = dir.ok_or_else(|| missing("--dir"))?;
         create_directory(&dir)?;
-        let dir =
-            dir.canonicalize().map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
+        let dir = dir
+            .canonicalize()
+            .map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
         let ops = ops.map(OpsConfig::at);
         let listen = listen.ok_or_else(|| missing("--listen"))?;
-        Ok(Self { token, dir, name, listen, advertise, ops })
+        Ok(Self {
+            token,
+            dir,
+            name,
+            listen,
+            advertise,
+            ops,
+        })
     }
 
     pub(super) async fn identity(&self) -> Result<Identity, Failure> {
@@ -116,14 +144,21 @@ impl Joining {
 }
 
 /// Returns the identity in `folder` if the token is for the same principal.
-fn existing(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Option<Identity>, Failure> {
+fn existing(
+    folder: &Path,
+    token: &JoinToken,
+    name: &NodeName,
+) -> Result<Option<Identity>, Failure> {
     if !Identity::exists(folder) {
         return Ok(None);
     }
-    let there =
-        Identity::load(folder).map_err(|e| Failure::local("cannot load the existing identity", &e))?;
+    let there = Identity::load(folder)
+        .map_err(|e| Failure::local("cannot load the existing identity", &e))?;
     let peer = there.peer();
-    Ok(((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name)).then_some(there))
+    Ok(
+        ((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name))
+            .then_some(there),
+    )
 }
 
 /// Returns the node's existing identity if its certificate is still valid. Otherwise obtains a certificate
@@ -137,12 +172,19 @@ async fn identity(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<I
 }
 
 fn has_expired(identity: &Identity) -> bool {
-    identity.peer().remaining(wmall_runtime::clock::now_ms()).is_zero()
+    identity
+        .peer()
+        .remaining(wmall_runtime::clock::now_ms())
+        .is_zero()
 }
 
 /// Obtains a user's first certificate, or renews the existing one. Returns the outcome as a phrase to print
 /// after the user's name.
-async fn enrol_user(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<&'static str, Failure> {
+async fn enrol_user(
+    folder: &Path,
+    token: &JoinToken,
+    name: &NodeName,
+) -> Result<&'static str, Failure> {
     let Some(there) = existing(folder, token, name)? else {
         wmall_transport::join(folder, token, name).await?;
         return Ok("has joined");
@@ -150,7 +192,9 @@ async fn enrol_user(folder: &Path, token: &JoinToken, name: &NodeName) -> Result
     match wmall_transport::join_again(folder, token, name).await {
         Ok(_) => Ok("has joined, with a renewed certificate"),
         // Provisioning scripts repeat the command long after its token has expired.
-        Err(JoinError::Refused(error)) if error.code == ErrorCode::BadToken && !has_expired(&there) => {
+        Err(JoinError::Refused(error))
+            if error.code == ErrorCode::BadToken && !has_expired(&there) =>
+        {
             eprintln!("warning: the certificate was not renewed: {}", error.reason);
             Ok("has joined, with its existing certificate")
         }
@@ -160,7 +204,13 @@ async fn enrol_user(folder: &Path, token: &JoinToken, name: &NodeName) -> Result
 
 pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
     use wmall_data_node::{Config, DiskConfig, RawConfig};
-    let DataJoinArgs { join, zone, disk, disk_bytes, replace: _ } = args;
+    let DataJoinArgs {
+        join,
+        zone,
+        disk,
+        disk_bytes,
+        replace: _,
+    } = args;
     let joining = Joining::of(join, Role::Data)?;
     let zone = zone.ok_or_else(|| Failure::usage("--zone is required to join with a token"))?;
     let disk = DiskConfig {
@@ -171,7 +221,10 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
                 let path = std::path::absolute(path)
                     .map_err(|e| Failure::local("cannot resolve the path given with --disk", &e))?;
                 // Keep a path inside the node's directory relative, so that the directory can be moved.
-                let within = path.strip_prefix(&joining.dir).ok().filter(|rest| rest.file_name().is_some());
+                let within = path
+                    .strip_prefix(&joining.dir)
+                    .ok()
+                    .filter(|rest| rest.file_name().is_some());
                 within.unwrap_or(&path).into()
             }
             None => "disk-1".into(),
@@ -199,14 +252,31 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
 
 pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure> {
     use wmall_metadata_node::{Config, MemberEntry, RawConfig};
-    let MetadataJoinArgs { join, id, join_listen, join_advertise } = args;
+    let MetadataJoinArgs {
+        join,
+        id,
+        join_listen,
+        join_advertise,
+    } = args;
     let joining = Joining::of(join, Role::Metadata)?;
     let id = id.ok_or_else(|| {
-        Failure::usage("--id is required to join with a token; choose a Raft id that no member has ever had")
+        Failure::usage(
+            "--id is required to join with a token; choose a Raft id that no member has ever had",
+        )
     })?;
-    let address = joining.advertise.clone().unwrap_or_else(|| joining.listen.into());
-    let member = MetadataAddress { name: joining.name.clone(), address: address.clone() };
-    let entry = MemberEntry { id, name: joining.name.clone(), address };
+    let address = joining
+        .advertise
+        .clone()
+        .unwrap_or_else(|| joining.listen.into());
+    let member = MetadataAddress {
+        name: joining.name.clone(),
+        address: address.clone(),
+    };
+    let entry = MemberEntry {
+        id,
+        name: joining.name.clone(),
+        address,
+    };
     let identity = joining.dir.join("identity");
     let config = RawConfig {
         join_listen,
@@ -224,9 +294,13 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     }
     let file = joining.dir.join("metadata-node.toml");
     write_config(&file, config.to_text())?;
-    wmall_metadata_node::init(&Config::load(&file)?).await.map_err(|e| Failure::metadata_init(&e))?;
+    wmall_metadata_node::init(&Config::load(&file)?)
+        .await
+        .map_err(|e| Failure::metadata_init(&e))?;
     said(&joining.name, "metadata-node", &file)?;
-    line(&format!("then add it to the cluster: wmall meta member add {member} --id {id}"))
+    line(&format!(
+        "then add it to the cluster: wmall meta member add {member} --id {id}"
+    ))
 }
 
 /// Fetches and saves the cluster CA's certificate and key, which a metadata node needs in order to issue
@@ -234,10 +308,15 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
 async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Result<(), Failure> {
     let endpoint = Endpoint::client(own).map_err(|e| Failure::local("cannot open a socket", &e))?;
     let members = Members::new(endpoint.clone(), &token.addresses());
-    let answer = members.call_around(&MetadataRequest::Issuer.into(), ISSUER_TIMEOUT).await;
+    let answer = members
+        .call_around(&MetadataRequest::Issuer.into(), ISSUER_TIMEOUT)
+        .await;
     endpoint.close().await;
     let Response::Issuer { certificate, key } = answer? else {
-        return Err(Failure::check("internal", "the metadata node sent an unexpected response type"));
+        return Err(Failure::check(
+            "internal",
+            "the metadata node sent an unexpected response type",
+        ));
     };
     Issuer::save(folder, &certificate, &key)
         .map_err(|e| Failure::local("cannot save the cluster CA's certificate and key", &e))
@@ -245,17 +324,33 @@ async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Resul
 
 /// Runs `user init`: obtains a certificate and writes a client configuration.
 pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
-    if !matches!(token.role, Role::Client | Role::Admin | Role::Viewer | Role::Validator) {
-        return Err(JoinError::OtherRole { token: token.role, wanted: Role::Client }.into());
+    if !matches!(
+        token.role,
+        Role::Client | Role::Admin | Role::Viewer | Role::Validator
+    ) {
+        return Err(JoinError::OtherRole {
+            token: token.role,
+            wanted: Role::Client,
+        }
+        .into());
     }
-    let name = token.name.clone().ok_or_else(|| Failure::usage("the token does not specify a user name"))?;
+    let name = token
+        .name
+        .clone()
+        .ok_or_else(|| Failure::usage("the token does not specify a user name"))?;
     create_directory(dir)?;
-    let dir = dir.canonicalize().map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
+    let dir = dir
+        .canonicalize()
+        .map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
     let outcome = enrol_user(&dir.join("identity"), token, &name).await?;
     let config = ClientConfig::new("identity".into(), token.addresses());
     let file = dir.join("client.toml");
     write_config(&file, config.to_text())?;
-    line(&format!("{} {name} {outcome}; try: wmall --config {} status", token.role, file.display()))
+    line(&format!(
+        "{} {name} {outcome}; try: wmall --config {} status",
+        token.role,
+        file.display()
+    ))
 }
 
 /// Writes a configuration file. An existing file is left alone, because the operator may have edited it.
@@ -272,5 +367,8 @@ pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Re
 }
 
 pub(super) fn said(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
-    line(&format!("{name} has joined; start it: wmall --config {} {role} run", file.display()))
+    line(&format!(
+        "{name} has joined; start it: wmall --config {} {role} run",
+        file.display()
+    ))
 }

@@ -16,23 +16,42 @@ pub(crate) fn metadata_node(file: &Path) -> Result<wmall_metadata_node::Config, 
 /// Loads a data node's configuration. Rejects a disk of the first release before anything opens it.
 pub(crate) fn data_node(file: &Path) -> Result<wmall_data_node::Config, Failure> {
     let config = wmall_data_node::Config::load(file)?;
-    config.raw.disks.iter().try_for_each(|disk| reject_old_disk(&disk.path))?;
+    config
+        .raw
+        .disks
+        .iter()
+        .try_for_each(|disk| reject_old_disk(&disk.path))?;
     Ok(config)
 }
 
 pub(crate) fn reject_old_metadata(data_dir: &Path) -> Result<(), Failure> {
-    if wmall_metadata_node::is_format_1(data_dir) { Err(Failure::old_format(data_dir)) } else { Ok(()) }
+    if wmall_metadata_node::is_format_1(data_dir) {
+        Err(Failure::old_format(data_dir))
+    } else {
+        Ok(())
+    }
 }
 
 pub(crate) fn reject_old_disk(disk: &Path) -> Result<(), Failure> {
-    if wmall_data_node::is_format_1(disk) { Err(Failure::old_format(disk)) } else { Ok(()) }
+    if wmall_data_node::is_format_1(disk) {
+        Err(Failure::old_format(disk))
+    } else {
+        Ok(())
+    }
 }
 
 /// Prints the result of `check-config`. `checked` is the configuration error, or whether the node is already
 /// initialised.
-pub(crate) fn report(file: &Path, role: &str, checked: Result<bool, Box<dyn Error>>) -> Result<(), Failure> {
+pub(crate) fn report(
+    file: &Path,
+    role: &str,
+    checked: Result<bool, Box<dyn Error>>,
+) -> Result<(), Failure> {
     if !checked.map_err(|why| Failure::bad_config(file, &*why))? {
-        eprintln!("note: run `wmall --config {} {role} init` before the first start", file.display());
+        eprintln!(
+            "note: run `wmall --config {} {role} init` before the first start",
+            file.display()
+        );
     }
     line("the configuration is good")
 }

@@ -34,7 +34,9 @@ pub(crate) enum RoleCommand<J: clap::Args> {
 /// parent process exiting.
 pub(crate) fn shutdown(exit_with_parent: bool) -> Result<Shutdown, Failure> {
     let shutdown = Shutdown::new();
-    shutdown.on_signals().map_err(|e| Failure::local("cannot install signal handlers", &e))?;
+    shutdown
+        .on_signals()
+        .map_err(|e| Failure::local("cannot install signal handlers", &e))?;
     if exit_with_parent {
         shutdown.on_stdin_closed();
     }
@@ -61,19 +63,29 @@ pub(crate) async fn metadata_node(
 ) -> Result<(), Failure> {
     use wmall_metadata_node::{Config, RawConfig, check, init, run};
     let command = match command {
-        RoleCommand::Init(args) if args.join.join.is_some() => return join::metadata_node(args).await,
+        RoleCommand::Init(args) if args.join.join.is_some() => {
+            return join::metadata_node(args).await;
+        }
         other => other,
     };
     let file = context.role_config()?;
     match command {
-        RoleCommand::CheckConfig => {
-            node_config::report(file, "metadata-node", check(&node_config::metadata_node(file)?))
-        }
+        RoleCommand::CheckConfig => node_config::report(
+            file,
+            "metadata-node",
+            check(&node_config::metadata_node(file)?),
+        ),
         RoleCommand::ShowConfig => show_config::<RawConfig>(context),
         RoleCommand::Init(_) => {
             let config = node_config::metadata_node(file)?;
-            init(&config).await.map_err(|e| Failure::metadata_init(&e))?;
-            context.confirm(format!("initialised {} in {}", config.raw.name, config.raw.data_dir.display()));
+            init(&config)
+                .await
+                .map_err(|e| Failure::metadata_init(&e))?;
+            context.confirm(format!(
+                "initialised {} in {}",
+                config.raw.name,
+                config.raw.data_dir.display()
+            ));
             Ok(())
         }
         RoleCommand::Run { exit_with_parent } => {
@@ -84,13 +96,20 @@ pub(crate) async fn metadata_node(
                 "metadata-node",
                 config.raw.name.as_str(),
             );
-            reload_on_hangup(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
-            run(config, shutdown(exit_with_parent)?).await.map_err(|e| Failure::metadata_node(&e))
+            reload_on_hangup(file, config.raw.clone(), |file| {
+                Config::load(file).map(|config| config.raw)
+            })?;
+            run(config, shutdown(exit_with_parent)?)
+                .await
+                .map_err(|e| Failure::metadata_node(&e))
         }
     }
 }
 
-pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinArgs>) -> Result<(), Failure> {
+pub(crate) async fn data_node(
+    context: &Context,
+    command: RoleCommand<DataJoinArgs>,
+) -> Result<(), Failure> {
     use wmall_data_node::{Config, RawConfig, check, init, replace, run};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => return join::data_node(args).await,
@@ -119,8 +138,12 @@ pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinAr
                 "data-node",
                 config.raw.name.as_str(),
             );
-            reload_on_hangup(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
-            run(config, shutdown(exit_with_parent)?).await.map_err(|e| Failure::data_node(&e))
+            reload_on_hangup(file, config.raw.clone(), |file| {
+                Config::load(file).map(|config| config.raw)
+            })?;
+            run(config, shutdown(exit_with_parent)?)
+                .await
+                .map_err(|e| Failure::data_node(&e))
         }
     }
 }

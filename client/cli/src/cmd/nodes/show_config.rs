@@ -40,7 +40,9 @@ pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> 
 }
 
 /// Prints the configuration of one role.
-pub(crate) fn show_config<T: Serialize + DeserializeOwned>(context: &Context) -> Result<(), Failure> {
+pub(crate) fn show_config<T: Serialize + DeserializeOwned>(
+    context: &Context,
+) -> Result<(), Failure> {
     print(context, &settings::<T>(context.role_config()?)?, true)
 }
 
@@ -54,5 +56,10 @@ fn print(context: &Context, all: &[Setting], with_origin: bool) -> Result<(), Fa
         };
         [setting.key.clone(), setting.value.clone(), origin.into()][..columns].to_vec()
     };
-    context.format.print(&all, |all| table(&["setting", "value", "from"][..columns], all.iter().map(row)))
+    context.format.print(&all, |all| {
+        table(
+            &["setting", "value", "from"][..columns],
+            all.iter().map(row),
+        )
+    })
 }

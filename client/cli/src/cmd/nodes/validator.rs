@@ -52,8 +52,12 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
                 "This discards the validator's votes above block {height}. Any later final block that is \
                  neither in the archive nor on a validator is lost. Every member must use the same height."
             );
-            consent::explicit(yes, &what, "read CHAIN_STOPPED in docs/runbook.md, then add --yes to proceed")
-                .await?;
+            consent::explicit(
+                yes,
+                &what,
+                "read CHAIN_STOPPED in docs/runbook.md, then add --yes to proceed",
+            )
+            .await?;
             wmall_chain::resume(&config, height).map_err(|why| Failure::validator(&why))?;
             return line(&format!(
                 "ready to vote after block {height}; start the validator once every member has run this \
@@ -61,19 +65,29 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             ));
         }
         ValidatorCommand::Snapshot => {
-            let taken = wmall_chain::take_snapshot(&config).map_err(|why| Failure::validator(&why))?;
+            let taken =
+                wmall_chain::take_snapshot(&config).map_err(|why| Failure::validator(&why))?;
             return line(&format!("{taken} is the block height of the snapshot"));
         }
     };
     match command {
-        RoleCommand::CheckConfig => {
-            node_config::report(context.role_config()?, "validator", wmall_chain::check(&config))
-        }
+        RoleCommand::CheckConfig => node_config::report(
+            context.role_config()?,
+            "validator",
+            wmall_chain::check(&config),
+        ),
         RoleCommand::ShowConfig => show_config::<wmall_chain::RawConfig>(context),
         RoleCommand::Init(args) => {
-            let key = wmall_chain::init(&config, InitOptions { rejoin: args.rejoin });
+            let key = wmall_chain::init(
+                &config,
+                InitOptions {
+                    rejoin: args.rejoin,
+                },
+            );
             let key = key.map_err(|e| Failure::role("validator init", &e))?;
-            line(&format!("validator {key}: add it to a new chain with `chain genesis add`"))
+            line(&format!(
+                "validator {key}: add it to a new chain with `chain genesis add`"
+            ))
         }
         RoleCommand::Run { exit_with_parent } => {
             wmall_runtime::logging::init_node(

@@ -173,7 +173,11 @@ pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), 
                 table(
                     &["name", "scheme", "placement groups"],
                     pools.iter().map(|p| {
-                        vec![p.name.to_string(), p.scheme.to_string(), (1u32 << p.pg_bits).to_string()]
+                        vec![
+                            p.name.to_string(),
+                            p.scheme.to_string(),
+                            (1u32 << p.pg_bits).to_string(),
+                        ]
                     }),
                 )
             })
@@ -184,21 +188,43 @@ pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), 
 pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
     let buckets = match command {
-        BucketCommand::Create { name, pool, sealed, rules: args } => {
-            store.create_bucket(name.clone(), pool.as_ref(), rules(&args)).await?;
+        BucketCommand::Create {
+            name,
+            pool,
+            sealed,
+            rules: args,
+        } => {
+            store
+                .create_bucket(name.clone(), pool.as_ref(), rules(&args))
+                .await?;
             context.confirm(format!("created bucket {name}"));
             show_retention(&args);
             if sealed {
-                let retry = format!("the bucket exists, but may not be sealed; run `wmall seal init {name}`");
-                super::seal::init(context, &store, &name).await.inspect_err(|_| eprintln!("{retry}"))?;
+                let retry = format!(
+                    "the bucket exists, but may not be sealed; run `wmall seal init {name}`"
+                );
+                super::seal::init(context, &store, &name)
+                    .await
+                    .inspect_err(|_| eprintln!("{retry}"))?;
             }
             store.close().await;
             return Ok(());
         }
-        BucketCommand::Set { name, public, versioning, rules } => {
+        BucketCommand::Set {
+            name,
+            public,
+            versioning,
+            rules,
+        } => {
             if let Some(is_enabled) = versioning {
-                let wanted = if is_enabled { Versioning::Enabled } else { Versioning::Suspended };
-                store.configure(name.clone(), Setting::Versioning(wanted)).await?;
+                let wanted = if is_enabled {
+                    Versioning::Enabled
+                } else {
+                    Versioning::Suspended
+                };
+                store
+                    .configure(name.clone(), Setting::Versioning(wanted))
+                    .await?;
             }
             if let Some(public) = public {
                 store.set_public(name.clone(), public).await?;
@@ -235,7 +261,9 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         BucketCommand::Grades { name } => {
             let counts = store.bucket_grades(name).await?;
             store.close().await;
-            return context.format.print(&counts, |counts| format!("objects: {}", grades(counts)));
+            return context
+                .format
+                .print(&counts, |counts| format!("objects: {}", grades(counts)));
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
     };
@@ -250,7 +278,10 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
     let buckets = with_settings(store, buckets, is_operator).await?;
     store.close().await;
     let pool = |b: &Bucket| {
-        topology.pools.get(&b.pool).map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())
+        topology
+            .pools
+            .get(&b.pool)
+            .map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())
     };
     context.format.print(&buckets, |buckets| {
         table(
@@ -266,34 +297,45 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                 "public",
                 "versioning",
             ],
-            buckets.iter().map(|ShownBucket { bucket: b, public, partly_public, versioning }| {
-                let of = |used: String, quota: Option<String>| match quota {
-                    Some(quota) => format!("{used} of {quota}"),
-                    None => used,
-                };
-                let objects = of(b.objects.to_string(), b.rules.max_objects.map(|n| n.to_string()));
-                let size = of(bytes(b.bytes), b.rules.max_bytes.map(bytes));
-                let (retain, undelete) = (span(b.rules.retention_ms), span(b.rules.undelete_ms));
-                let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
-                let public = match (public, partly_public) {
-                    (true, _) => "yes",
-                    (_, Some(true)) => "partly",
-                    _ => "no",
-                }
-                .into();
-                vec![
-                    b.name.to_string(),
-                    pool(b),
-                    objects,
-                    size,
-                    trash,
-                    retain,
-                    undelete,
-                    time(b.created_ms),
-                    public,
-                    show_versioning(*versioning),
-                ]
-            }),
+            buckets.iter().map(
+                |ShownBucket {
+                     bucket: b,
+                     public,
+                     partly_public,
+                     versioning,
+                 }| {
+                    let of = |used: String, quota: Option<String>| match quota {
+                        Some(quota) => format!("{used} of {quota}"),
+                        None => used,
+                    };
+                    let objects = of(
+                        b.objects.to_string(),
+                        b.rules.max_objects.map(|n| n.to_string()),
+                    );
+                    let size = of(bytes(b.bytes), b.rules.max_bytes.map(bytes));
+                    let (retain, undelete) =
+                        (span(b.rules.retention_ms), span(b.rules.undelete_ms));
+                    let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
+                    let public = match (public, partly_public) {
+                        (true, _) => "yes",
+                        (_, Some(true)) => "partly",
+                        _ => "no",
+                    }
+                    .into();
+                    vec![
+                        b.name.to_string(),
+                        pool(b),
+                        objects,
+                        size,
+                        trash,
+                        retain,
+                        undelete,
+                        time(b.created_ms),
+                        public,
+                        show_versioning(*versioning),
+                    ]
+                },
+            ),
         )
     })
 }
@@ -329,16 +371,26 @@ async fn with_settings(
             result => result?,
         };
         let partly_public =
-            match OptionFuture::from(with_rights.then(|| store.sharing(bucket.name.clone()))).await {
+            match OptionFuture::from(with_rights.then(|| store.sharing(bucket.name.clone()))).await
+            {
                 Some(Err(error)) if error.code() == ErrorCode::NotFound => None,
                 result => result.transpose()?.map(|sharing| {
                     !sharing.block.unwrap_or_default().ignores_rights
                         && sharing.rights.iter().any(|right| right.user.is_none())
                 }),
             };
-        Ok(ShownBucket { bucket, public, partly_public, versioning })
+        Ok(ShownBucket {
+            bucket,
+            public,
+            partly_public,
+            versioning,
+        })
     };
-    stream::iter(buckets).map(show).buffered(CONCURRENT).try_collect().await
+    stream::iter(buckets)
+        .map(show)
+        .buffered(CONCURRENT)
+        .try_collect()
+        .await
 }
 
 /// Prints the date until which a new retention period locks objects. Ignores `--quiet`, because retention
@@ -346,7 +398,9 @@ async fn with_settings(
 fn show_retention(args: &BucketRuleArgs) {
     /// The end of the year 9999, beyond which dates cannot be printed.
     const LAST_DATE_MS: u64 = 253_402_300_799_000;
-    let Some(retention_ms) = args.retain.map(millis).filter(|ms| *ms > 0) else { return };
+    let Some(retention_ms) = args.retain.map(millis).filter(|ms| *ms > 0) else {
+        return;
+    };
     let end = match wmall_runtime::clock::now_ms().saturating_add(retention_ms) {
         end if end > LAST_DATE_MS => "forever".into(),
         end => format!("until {}", time(end)),

@@ -51,7 +51,9 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
     let store = context.connect().await?;
     let (manifest, pool) = store.manifest(&source).await?;
     let topology = store.topology();
-    let grades = store.file_grades(manifest.id(), manifest.chunks().len() as u64).await?;
+    let grades = store
+        .file_grades(manifest.id(), manifest.chunks().len() as u64)
+        .await?;
     store.close().await;
     let view = FileView {
         grades,
@@ -59,7 +61,10 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
         size: manifest.size(),
         chunk_size: manifest.chunk_size(),
         merkle_root: wmall_proto::ids::to_hex(manifest.root()),
-        pool: topology.pools.get(&pool).map_or_else(String::new, |t| t.pool.name.to_string()),
+        pool: topology
+            .pools
+            .get(&pool)
+            .map_or_else(String::new, |t| t.pool.name.to_string()),
         chunks: manifest.chunks().to_vec(),
     };
     context.format.print(&view, |v| {
@@ -83,7 +88,9 @@ pub(crate) async fn chunk(context: &Context, command: ChunkCommand) -> Result<()
     let store = context.connect().await?;
     let views = store.chunk(cid).await?;
     store.close().await;
-    context.format.print(&views, |views| views.iter().map(one_chunk).collect::<Vec<_>>().join("\n\n"))
+    context.format.print(&views, |views| {
+        views.iter().map(one_chunk).collect::<Vec<_>>().join("\n\n")
+    })
 }
 
 fn one_chunk(view: &ChunkView) -> String {
@@ -93,7 +100,12 @@ fn one_chunk(view: &ChunkView) -> String {
         PieceState::Missing => "missing",
     };
     let rows = view.pieces.iter().map(|p| {
-        vec![p.slot.to_string(), p.node.to_string(), p.disk.to_string(), state(p.state).to_string()]
+        vec![
+            p.slot.to_string(),
+            p.node.to_string(),
+            p.disk.to_string(),
+            state(p.state).to_string(),
+        ]
     });
     format!(
         "cid         {}\nlength      {}\nreferences  {}\npool        {}\ngrade       {}\n\n{}",

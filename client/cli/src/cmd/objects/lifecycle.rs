@@ -35,12 +35,23 @@ pub(crate) struct ObjectArgs {
 
 impl ObjectArgs {
     fn selection(&self) -> Selection {
-        let older_than_ms = self.older_than.unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX);
-        Selection { prefix: self.prefix.clone().unwrap_or_default(), older_than_ms }
+        let older_than_ms = self
+            .older_than
+            .unwrap_or_default()
+            .as_millis()
+            .try_into()
+            .unwrap_or(u64::MAX);
+        Selection {
+            prefix: self.prefix.clone().unwrap_or_default(),
+            older_than_ms,
+        }
     }
 
     fn destination(&self, pool: PoolName) -> Destination {
-        Destination { pool, bytes_per_second: self.rate }
+        Destination {
+            pool,
+            bytes_per_second: self.rate,
+        }
     }
 }
 
@@ -90,12 +101,25 @@ pub(crate) enum LifecycleCommand {
 }
 
 fn describe_plan(plan: &MovePlan) -> String {
-    let change = if plan.released_bytes >= plan.needed_bytes { "saves" } else { "costs" };
+    let change = if plan.released_bytes >= plan.needed_bytes {
+        "saves"
+    } else {
+        "costs"
+    };
     fields([
-        ("moves", format!("{} object(s), {}", plan.objects, bytes(plan.bytes))),
-        ("needs", format!("{} in the new pool", bytes(plan.needed_bytes))),
+        (
+            "moves",
+            format!("{} object(s), {}", plan.objects, bytes(plan.bytes)),
+        ),
+        (
+            "needs",
+            format!("{} in the new pool", bytes(plan.needed_bytes)),
+        ),
         ("releases", bytes(plan.released_bytes)),
-        (change, bytes(plan.released_bytes.abs_diff(plan.needed_bytes))),
+        (
+            change,
+            bytes(plan.released_bytes.abs_diff(plan.needed_bytes)),
+        ),
     ])
 }
 
@@ -106,10 +130,14 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
         bucket: args.objects.name,
     };
     if args.dry_run {
-        return context.format.print(&store.plan_move(&request).await?, describe_plan);
+        return context
+            .format
+            .print(&store.plan_move(&request).await?, describe_plan);
     }
     let number = store.start_move(request).await?;
-    context.confirm(format!("started job {number}; follow it with `wmall job watch {number}`"));
+    context.confirm(format!(
+        "started job {number}; follow it with `wmall job watch {number}`"
+    ));
     let job = if args.wait {
         wait_for_job(context, store, number, Duration::MAX).await?
     } else {
@@ -120,10 +148,18 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
 
 pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCommand) -> Outcome {
     match command {
-        LifecycleCommand::Set { objects, id, pool, .. } => {
-            let action = pool.map_or(Action::Expire, |pool| Action::Move(objects.destination(pool)));
-            let rule =
-                LifecycleRule { id, objects: objects.selection(), action, filter: RuleFilter::default() };
+        LifecycleCommand::Set {
+            objects, id, pool, ..
+        } => {
+            let action = pool.map_or(Action::Expire, |pool| {
+                Action::Move(objects.destination(pool))
+            });
+            let rule = LifecycleRule {
+                id,
+                objects: objects.selection(),
+                action,
+                filter: RuleFilter::default(),
+            };
             store.set_rule(objects.name.clone(), rule.clone()).await?;
             context.confirm(format!("set rule {} of bucket {}", rule.id, objects.name));
             if rule.age_ms(&store.bucket(objects.name).await?.rules) > rule.objects.older_than_ms {
@@ -151,9 +187,14 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
                     rate,
                 ]
             };
-            context.format.print(&store.lifecycle(name).await?, |rules| {
-                table(&["id", "prefix", "older than", "action", "rate"], rules.iter().map(row))
-            })?;
+            context
+                .format
+                .print(&store.lifecycle(name).await?, |rules| {
+                    table(
+                        &["id", "prefix", "older than", "action", "rate"],
+                        rules.iter().map(row),
+                    )
+                })?;
         }
     }
     Ok(())
@@ -170,9 +211,22 @@ fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRule) -> Stri
         parts.push("noncurrent versions".into());
         parts.extend((keep > 0).then(|| format!("except the newest {keep}")));
     }
-    parts.extend(filter.tags.iter().map(|(key, value)| format!("tag {key}={value}")));
-    parts.extend(filter.larger_than.map(|size| format!("over {}", bytes(size))));
-    parts.extend(filter.smaller_than.map(|size| format!("under {}", bytes(size))));
+    parts.extend(
+        filter
+            .tags
+            .iter()
+            .map(|(key, value)| format!("tag {key}={value}")),
+    );
+    parts.extend(
+        filter
+            .larger_than
+            .map(|size| format!("over {}", bytes(size))),
+    );
+    parts.extend(
+        filter
+            .smaller_than
+            .map(|size| format!("under {}", bytes(size))),
+    );
     parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
     parts.extend(filter.is_disabled.then(|| "disabled".into()));
     parts.join(", ")

@@ -39,7 +39,15 @@ pub(crate) struct LsArgs {
 
 /// Lists objects page by page, until the end or `--limit`.
 pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
-    let LsArgs { place, limit, after, delimiter, removed, former, versions } = args;
+    let LsArgs {
+        place,
+        limit,
+        after,
+        delimiter,
+        removed,
+        former,
+        versions,
+    } = args;
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = parse_bucket(bucket).map_err(Failure::usage)?;
     let mut left = limit.unwrap_or(u64::MAX);
@@ -68,11 +76,14 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
         let page = left.min(PAGE) as u32;
         let (entries, goes_on) = match &delimiter {
             Some(delimiter) => {
-                store.list_delimited(bucket.clone(), prefix, delimiter, after.clone(), page).await?
+                store
+                    .list_delimited(bucket.clone(), prefix, delimiter, after.clone(), page)
+                    .await?
             }
             None => {
-                let (objects, more) =
-                    store.list(bucket.clone(), prefix.to_string(), after.clone(), page).await?;
+                let (objects, more) = store
+                    .list(bucket.clone(), prefix.to_string(), after.clone(), page)
+                    .await?;
                 (objects.into_iter().map(ListEntry::Object).collect(), more)
             }
         };
@@ -83,7 +94,10 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     store.close().await;
     listing.end()?;
     if let Some(last) = after.filter(|_| more) {
-        eprintln!("there are more objects; continue with --after {:?}, or raise --limit", last.as_str());
+        eprintln!(
+            "there are more objects; continue with --after {:?}, or raise --limit",
+            last.as_str()
+        );
     }
     Ok(())
 }
@@ -91,9 +105,16 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
 fn object_row(entry: &ListEntry) -> Vec<String> {
     match entry {
         ListEntry::Object(ObjectEntry { name, record }) => {
-            vec![bytes(record.size), time(record.modified_ms), name.to_string(), record.file.to_string()]
+            vec![
+                bytes(record.size),
+                time(record.modified_ms),
+                name.to_string(),
+                record.file.to_string(),
+            ]
         }
-        ListEntry::Prefix { prefix } => vec!["-".into(), "-".into(), prefix.to_string(), "-".into()],
+        ListEntry::Prefix { prefix } => {
+            vec!["-".into(), "-".into(), prefix.to_string(), "-".into()]
+        }
     }
 }
 
@@ -111,10 +132,18 @@ async fn ls_removed(
     let mut more = true;
     while more && left > 0 {
         let page = left.min(PAGE) as u32;
-        let (entries, goes_on) = store.trash(bucket.clone(), prefix.to_string(), after.clone(), page).await?;
+        let (entries, goes_on) = store
+            .trash(bucket.clone(), prefix.to_string(), after.clone(), page)
+            .await?;
         listing.page(&entries, removed_row)?;
         left -= (entries.len() as u64).min(left);
-        (more, after) = (goes_on, entries.last().map(|e| (e.name.clone(), e.version)).or(after));
+        (more, after) = (
+            goes_on,
+            entries
+                .last()
+                .map(|e| (e.name.clone(), e.version))
+                .or(after),
+        );
     }
     store.close().await;
     listing.end()?;
@@ -130,15 +159,34 @@ async fn ls_removed(
 fn removed_row(entry: &TrashEntry) -> Vec<String> {
     let object = &entry.record.object;
     let removed = time(entry.record.removed_ms);
-    let due = if entry.record.due_ms == KEPT_MS { "kept".into() } else { time(entry.record.due_ms) };
+    let due = if entry.record.due_ms == KEPT_MS {
+        "kept".into()
+    } else {
+        time(entry.record.due_ms)
+    };
     let (version, name) = (entry.version.to_string(), entry.name.to_string());
-    vec![bytes(object.size), removed, due, version, name, object.file.to_string()]
+    vec![
+        bytes(object.size),
+        removed,
+        due,
+        version,
+        name,
+        object.file.to_string(),
+    ]
 }
 
-async fn ls_versions(context: &Context, mut request: VersionListing, mut left: u64) -> Result<(), Failure> {
+async fn ls_versions(
+    context: &Context,
+    mut request: VersionListing,
+    mut left: u64,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
-    let mut listing =
-        Listing::new(context.format, &["size", "modified", "version", "latest", "lock", "name", "cid"]);
+    let mut listing = Listing::new(
+        context.format,
+        &[
+            "size", "modified", "version", "latest", "lock", "name", "cid",
+        ],
+    );
     let mut more = true;
     while more && left > 0 {
         request.limit = left.min(PAGE) as u32;
@@ -161,8 +209,16 @@ fn show_lock(lock: &ObjectLock) -> String {
         KEPT_MS => format!("{} forever", retention.mode.as_str()),
         until_ms => format!("{} until {}", retention.mode.as_str(), time(until_ms)),
     });
-    let all = Vec::from_iter(retention.into_iter().chain(lock.legal_hold.then(|| "legal hold".into())));
-    if all.is_empty() { "-".into() } else { all.join(", ") }
+    let all = Vec::from_iter(
+        retention
+            .into_iter()
+            .chain(lock.legal_hold.then(|| "legal hold".into())),
+    );
+    if all.is_empty() {
+        "-".into()
+    } else {
+        all.join(", ")
+    }
 }
 
 fn version_row(entry: &VersionEntry) -> Vec<String> {
@@ -180,8 +236,18 @@ fn version_row(entry: &VersionEntry) -> Vec<String> {
             record.file.to_string(),
         ],
         VersionKind::DeleteMarker { modified_ms } => {
-            vec!["-".into(), time(*modified_ms), version, latest, "-".into(), name, "(delete marker)".into()]
+            vec![
+                "-".into(),
+                time(*modified_ms),
+                version,
+                latest,
+                "-".into(),
+                name,
+                "(delete marker)".into(),
+            ]
         }
-        VersionKind::Prefix => ["-", "-", "-", "-", "-", &name, "-"].map(String::from).into(),
+        VersionKind::Prefix => ["-", "-", "-", "-", "-", &name, "-"]
+            .map(String::from)
+            .into(),
     }
 }

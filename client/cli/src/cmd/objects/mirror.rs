@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use wmall_mirror::{ChainExtent, Mirror, MirrorOptions, MirrorSummary, Side, limit_to_complete_blocks};
+use wmall_mirror::{
+    ChainExtent, Mirror, MirrorOptions, MirrorSummary, Side, limit_to_complete_blocks,
+};
 use wmall_proto::{BucketName, PoolName, RpcError};
 
 use crate::cmd::context::Context;
@@ -68,8 +70,10 @@ async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcom
     let client = match (on_s3, config) {
         (Some(_), None) => return Ok(Side::s3(bucket, prefix)?),
         (Some(_), Some(_)) => {
-            return Err(Failure::usage(format!("s3://{place} takes no client configuration"))
-                .hint("name a cluster's bucket without s3://"));
+            return Err(
+                Failure::usage(format!("s3://{place} takes no client configuration"))
+                    .hint("name a cluster's bucket without s3://"),
+            );
         }
         (None, Some(file)) if !file.is_file() => {
             return Err(Failure::usage(format!("{} is not a file", file.display())).hint("--source-config and --dest-config take the client.toml that `wmall user init` wrote for that cluster"));
@@ -77,13 +81,22 @@ async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcom
         (None, Some(file)) => context.with_config(file).connect().await?,
         (None, None) => context.connect().await?,
     };
-    Ok(Side::cluster(client, parse_bucket(bucket).map_err(Failure::usage)?, prefix).await?)
+    Ok(Side::cluster(
+        client,
+        parse_bucket(bucket).map_err(Failure::usage)?,
+        prefix,
+    )
+    .await?)
 }
 
 fn cache_directory() -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).map(PathBuf::from);
     let of_user = || {
-        Some(variable("XDG_CACHE_HOME").or(variable("HOME").map(|home| home.join(".cache")))?.join("wmall"))
+        Some(
+            variable("XDG_CACHE_HOME")
+                .or(variable("HOME").map(|home| home.join(".cache")))?
+                .join("wmall"),
+        )
     };
     variable("CACHE_DIRECTORY").or_else(of_user)
 }
@@ -97,13 +110,19 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
     options.verify = args.verify;
     options.dry_run = args.dry_run;
     options.pool = args.pool;
-    options.max_lag =
-        args.max_lag.or(args.watch.then(|| DEFAULT_MAX_LAG.max(args.interval.saturating_mul(3))));
+    options.max_lag = args.max_lag.or(args
+        .watch
+        .then(|| DEFAULT_MAX_LAG.max(args.interval.saturating_mul(3))));
     options.cache = cache_directory();
     let open = async |source: &str, suffix: &str| -> Outcome<Mirror> {
         let source = side(context, source, args.source_config.clone()).await?;
-        let destination =
-            format!("{}{suffix}", args.dest.as_deref().unwrap_or_default().trim_end_matches('/'));
+        let destination = format!(
+            "{}{suffix}",
+            args.dest
+                .as_deref()
+                .unwrap_or_default()
+                .trim_end_matches('/')
+        );
         Ok(Mirror::new(
             source,
             side(context, &destination, args.dest_config.clone()).await?,
@@ -111,14 +130,23 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         )?)
     };
     let mirror = open(args.source.as_deref().unwrap_or_default(), "").await?;
-    let has_s3 = args.source.iter().chain(&args.dest).any(|place| place.starts_with("s3://"));
+    let has_s3 = args
+        .source
+        .iter()
+        .chain(&args.dest)
+        .any(|place| place.starts_with("s3://"));
     if !has_s3 && args.source_config == args.dest_config {
         eprintln!(
             "warning: this copy stays in the same cluster; a copy elsewhere needs s3:// or --dest-config"
         );
     }
     if let Some(short) = &args.restore_chain {
-        return restore_chain(context, [mirror, open(short, "-short").await?], args.dry_run).await;
+        return restore_chain(
+            context,
+            [mirror, open(short, "-short").await?],
+            args.dry_run,
+        )
+        .await;
     }
     // A mistake in the arguments ends --watch too.
     let mut shown = show(context, &mirror.pass().await?, args.dry_run);
@@ -139,10 +167,14 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
 }
 
 async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], is_dry_run: bool) -> Outcome {
-    let ChainExtent { complete, highest, .. } = limit_to_complete_blocks(&mut mirrors).await?;
+    let ChainExtent {
+        complete, highest, ..
+    } = limit_to_complete_blocks(&mut mirrors).await?;
     context.confirm(format!("the copy is complete up to block {complete}"));
     if highest > complete {
-        eprintln!("warning: the chain had reached block {highest}; the blocks after {complete} are left out");
+        eprintln!(
+            "warning: the chain had reached block {highest}; the blocks after {complete} are left out"
+        );
     }
     let mut summary = mirrors[0].pass().await?;
     summary += mirrors[1].pass().await?;
@@ -150,7 +182,14 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], is_dry_run: 
 }
 
 fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome {
-    let MirrorSummary { copied, unchanged, removed, skipped, failed, .. } = summary;
+    let MirrorSummary {
+        copied,
+        unchanged,
+        removed,
+        skipped,
+        failed,
+        ..
+    } = summary;
     let size = bytes(summary.bytes);
     let note = if is_dry_run { "dry run: " } else { "" };
     let failures = summary
@@ -158,8 +197,11 @@ fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome
         .iter()
         .map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n");
     let failures = String::from_iter(failures);
-    let rest = format!("{unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed");
-    context.format.print(summary, |_| format!("{failures}{note}{copied} copied ({size}), {rest}"))?;
+    let rest =
+        format!("{unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed");
+    context.format.print(summary, |_| {
+        format!("{failures}{note}{copied} copied ({size}), {rest}")
+    })?;
     match summary.failed {
         0 => Ok(()),
         failed => Err(Failure::check("incomplete", format!("{failed} object(s) failed"))
@@ -172,12 +214,16 @@ async fn forget(context: &Context, bucket: BucketName) -> Outcome {
     let mut mirrors = store.upkeep().await?.mirrors;
     mirrors.retain(|mirror| mirror.bucket == bucket);
     if mirrors.is_empty() {
-        return Err(RpcError::not_found(format!("monitored mirror of bucket {bucket}"))
-            .hint("`wmall health` names the mirrors that are behind")
-            .into());
+        return Err(
+            RpcError::not_found(format!("monitored mirror of bucket {bucket}"))
+                .hint("`wmall health` names the mirrors that are behind")
+                .into(),
+        );
     }
     for mirror in mirrors {
-        store.report_mirror(mirror.bucket, mirror.name.clone(), None).await?;
+        store
+            .report_mirror(mirror.bucket, mirror.name.clone(), None)
+            .await?;
         context.confirm(format!("forgot the mirror {}", mirror.name));
     }
     store.close().await;

@@ -44,7 +44,9 @@ pub(crate) fn is_part_name(name: &str) -> bool {
 
 fn part_name(target: &OsStr) -> OsString {
     let (bytes, mut name) = (target.as_bytes(), OsString::from("."));
-    name.push(OsStr::from_bytes(&bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)]));
+    name.push(OsStr::from_bytes(
+        &bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)],
+    ));
     if bytes.len() > MAX_NAME_PREFIX_BYTES {
         name.push(&blake3::hash(bytes).to_hex()[..16]);
     }
@@ -62,7 +64,9 @@ impl PartFile {
         let (file, created) = match open(flags | OFlags::CREATE | OFlags::EXCL) {
             Ok(file) => (file, true),
             Err(Errno::EXIST) => {
-                let Ok(file) = open(flags) else { return Ok(None) };
+                let Ok(file) = open(flags) else {
+                    return Ok(None);
+                };
                 (file, false)
             }
             Err(error) => return Err(error.into()),
@@ -81,7 +85,14 @@ impl PartFile {
         if !(is_own && is_regular && named.is_ok_and(|named| named.st_ino == stat.st_ino)) {
             return Ok(None);
         }
-        let part = Self { directory, target: target.into(), name, file: file.into(), size, published: false };
+        let part = Self {
+            directory,
+            target: target.into(),
+            name,
+            file: file.into(),
+            size,
+            published: false,
+        };
         part.copy_mode(0o600)?;
         Ok(Some(part))
     }
@@ -89,9 +100,10 @@ impl PartFile {
     /// Gives the part file the permissions of the file that it replaces, plus `extra`.
     fn copy_mode(&self, extra: u32) -> io::Result<()> {
         match rustix::fs::statat(&self.directory, &self.target, AtFlags::SYMLINK_NOFOLLOW) {
-            Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_file() => {
-                Ok(rustix::fs::fchmod(&self.file, Mode::from_raw_mode(stat.st_mode & 0o777 | extra))?)
-            }
+            Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_file() => Ok(rustix::fs::fchmod(
+                &self.file,
+                Mode::from_raw_mode(stat.st_mode & 0o777 | extra),
+            )?),
             _ => Ok(()),
         }
     }
@@ -109,22 +121,44 @@ impl PartFile {
         older: Option<File>,
         progress: Progress,
     ) -> Result<u64, ClientError> {
-        let failed = |source| ClientError::Local { what: "writing the output", source };
-        let (file, chunks) = (self.file.try_clone().map_err(failed)?, download.manifest().clone());
+        let failed = |source| ClientError::Local {
+            what: "writing the output",
+            source,
+        };
+        let (file, chunks) = (
+            self.file.try_clone().map_err(failed)?,
+            download.manifest().clone(),
+        );
         let has_content = older.is_some() || file.metadata().map_err(failed)?.len() > 0;
         // The object may predate a rotation of the key.
-        let keys = if has_content { download.sealing_key().await? } else { download.keys().cloned() };
+        let keys = if has_content {
+            download.sealing_key().await?
+        } else {
+            download.keys().cloned()
+        };
         let size = download.size();
         let checking = tokio::task::spawn_blocking(move || {
-            missing_ranges(&file, older.as_ref(), &chunks, keys.map(|keys| (keys, size)))
+            missing_ranges(
+                &file,
+                older.as_ref(),
+                &chunks,
+                keys.map(|keys| (keys, size)),
+            )
         });
-        let missing = checking.await.map_err(io::Error::other).flatten().map_err(failed)?;
+        let missing = checking
+            .await
+            .map_err(io::Error::other)
+            .flatten()
+            .map_err(failed)?;
         let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
         let writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
         let mut writer = BufWriter::with_capacity(WRITE_BYTES, writer);
         let mut done = self.size - total;
         for range in missing {
-            writer.seek(SeekFrom::Start(range.start)).await.map_err(failed)?;
+            writer
+                .seek(SeekFrom::Start(range.start))
+                .await
+                .map_err(failed)?;
             let progress = progress.clone();
             done += download
                 .range(range)?
@@ -166,14 +200,21 @@ fn missing_ranges(
 ) -> io::Result<Vec<Range<u64>>> {
     let (mut missing, mut buffer) = (Vec::<Range<u64>>::new(), Vec::new());
     let size = sealed.as_ref().map_or(manifest.size(), |(_, size)| *size);
-    let mut sealer = sealed.map(|(keys, _)| keys.sealer()).transpose().map_err(io::Error::other)?;
+    let mut sealer = sealed
+        .map(|(keys, _)| keys.sealer())
+        .transpose()
+        .map_err(io::Error::other)?;
     if sealer.is_some() && !(manifest.chunk_size() as usize).is_multiple_of(SEGMENT) {
         return Ok(std::iter::once(0..size).collect());
     }
     for (number, id) in manifest.chunks().iter().enumerate() {
         let stored = number as u64 * u64::from(manifest.chunk_size());
-        let [start, end] = [stored, stored + u64::from(manifest.chunk_size())]
-            .map(|offset| sealer.as_mut().map_or(offset, |sealer| sealer.seek(offset)).min(size));
+        let [start, end] = [stored, stored + u64::from(manifest.chunk_size())].map(|offset| {
+            sealer
+                .as_mut()
+                .map_or(offset, |sealer| sealer.seek(offset))
+                .min(size)
+        });
         buffer.resize((end - start) as usize, 0);
         let is_last = number + 1 == manifest.chunks().len();
         let mut is_in = |file: &File| {
@@ -227,7 +268,10 @@ mod tests {
         });
         part.write_all_at(b"damage", CHUNK + 1).unwrap();
         let tail = 4 * CHUNK..manifest.size();
-        assert_eq!(missing_ranges(&part, None, &manifest, None).unwrap(), [CHUNK..2 * CHUNK, tail.clone()]);
+        assert_eq!(
+            missing_ranges(&part, None, &manifest, None).unwrap(),
+            [CHUNK..2 * CHUNK, tail.clone()]
+        );
         assert_eq!(
             missing_ranges(&part, Some(&older), &manifest, None).unwrap(),
             std::slice::from_ref(&tail)
@@ -249,14 +293,22 @@ mod tests {
         part.write_all_at(&content, 0).unwrap();
         part.write_all_at(b"damage", 3 * CHUNK).unwrap();
         let missing = missing_ranges(&part, None, &manifest, Some((keys, 5 * CHUNK))).unwrap();
-        assert_eq!(missing, std::slice::from_ref(&(2 * (CHUNK - 24)..4 * (CHUNK - 24))));
+        assert_eq!(
+            missing,
+            std::slice::from_ref(&(2 * (CHUNK - 24)..4 * (CHUNK - 24)))
+        );
     }
 
     #[test]
     fn a_part_file_that_is_locked_or_linked_is_not_used() {
         let directory = tempfile::tempdir().unwrap();
         let open = |name: &str| {
-            PartFile::open(File::open(directory.path()).unwrap().into(), name.as_ref(), 1).unwrap()
+            PartFile::open(
+                File::open(directory.path()).unwrap().into(),
+                name.as_ref(),
+                1,
+            )
+            .unwrap()
         };
         let first = open("a");
         assert!(first.is_some() && open("a").is_none());

@@ -54,22 +54,37 @@ pub(crate) struct VerifyProofArgs {
 
 pub(crate) fn check(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<(), Failure> {
     let text = read(proof, MAX_PROOF_BYTES)?;
-    let parsed: InclusionProof = serde_json::from_slice(&text)
-        .map_err(|e| Failure::check("bad_proof", format!("{} is not a valid proof: {e}", proof.display())))?;
+    let parsed: InclusionProof = serde_json::from_slice(&text).map_err(|e| {
+        Failure::check(
+            "bad_proof",
+            format!("{} is not a valid proof: {e}", proof.display()),
+        )
+    })?;
     let verdict = match data {
         Some(path) => parsed.verify_bytes(cid, &read(path, u64::from(MAX_CHUNK_SIZE))?),
         None => parsed.verify(cid),
     };
     verdict.map_err(|e| Failure::check("bad_proof", e.to_string()))?;
-    let what = if data.is_some() { "the bytes are" } else { "the chunk is" };
-    line(&format!("proven: {what} chunk {} of {} of {cid}", parsed.index(), parsed.count()))
+    let what = if data.is_some() {
+        "the bytes are"
+    } else {
+        "the chunk is"
+    };
+    line(&format!(
+        "proven: {what} chunk {} of {} of {cid}",
+        parsed.index(),
+        parsed.count()
+    ))
 }
 
 fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
     let failed = |e: std::io::Error| Failure::local(format!("cannot read {}", path.display()), &e);
     let length = std::fs::metadata(path).map_err(failed)?.len();
     if length > limit {
-        let why = format!("{} is too large: {length} bytes, but the limit is {limit}", path.display());
+        let why = format!(
+            "{} is too large: {length} bytes, but the limit is {limit}",
+            path.display()
+        );
         return Err(Failure::check("out_of_bounds", why));
     }
     std::fs::read(path).map_err(failed)

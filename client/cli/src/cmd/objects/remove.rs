@@ -39,7 +39,15 @@ pub(crate) struct RmArgs {
 
 /// Removes an object, or unpins a file that was uploaded without a name.
 pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
-    let RmArgs { source, recursive, dry_run, yes, purge, removed, if_match } = args;
+    let RmArgs {
+        source,
+        recursive,
+        dry_run,
+        yes,
+        purge,
+        removed,
+        if_match,
+    } = args;
     if recursive && removed {
         let remote = Remote::parse(&source)?;
         let what = format!("This permanently deletes every removed version under {source}.");
@@ -53,11 +61,19 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
     if recursive {
         let remote = Remote::parse(&source)?;
         let what = format!("This permanently deletes every object under {source}.");
-        consent::explicit(yes || dry_run || !purge, &what, "add --yes, or omit --purge").await?;
+        consent::explicit(
+            yes || dry_run || !purge,
+            &what,
+            "add --yes, or omit --purge",
+        )
+        .await?;
         return tree::remove(context, remote, purge, dry_run).await;
     }
-    let (text, source, condition) =
-        (&source, source_or_prefix(&source)?, if_match.map_or(Condition::None, Condition::Match));
+    let (text, source, condition) = (
+        &source,
+        source_or_prefix(&source)?,
+        if_match.map_or(Condition::None, Condition::Match),
+    );
     let store = context.connect().await?;
     match source {
         Source::Object(bucket, name) if removed => store.purge_versions(&bucket, &name).await?,
@@ -66,7 +82,9 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
             .await
             .map_err(|error| suggest_recursive(error, text))?,
         Source::File(_) if if_match.is_some() || removed => {
-            return Err(Failure::usage("--if-match and --removed apply only to BUCKET/NAME, not to a CID"));
+            return Err(Failure::usage(
+                "--if-match and --removed apply only to BUCKET/NAME, not to a CID",
+            ));
         }
         Source::File(file) => store.unpin(file, purge).await?,
     }
@@ -95,12 +113,22 @@ pub(crate) struct UndeleteArgs {
 
 fn parse_versions(text: &str) -> Result<RangeInclusive<u64>, std::num::ParseIntError> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    Ok(first.parse()?..=if last.is_empty() { u64::MAX } else { last.parse()? })
+    Ok(first.parse()?..=if last.is_empty() {
+        u64::MAX
+    } else {
+        last.parse()?
+    })
 }
 
 /// Restores a removed object, or pins a removed unnamed file again.
 pub(crate) async fn undelete(context: &Context, args: UndeleteArgs) -> Result<(), Failure> {
-    let UndeleteArgs { source, recursive, versions, dry_run, former: version } = args;
+    let UndeleteArgs {
+        source,
+        recursive,
+        versions,
+        dry_run,
+        former: version,
+    } = args;
     if recursive {
         let action = Removed::Restore(versions.unwrap_or(ALL_VERSIONS));
         return tree::removed(context, Remote::parse(&source)?, action, dry_run).await;

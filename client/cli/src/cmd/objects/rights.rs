@@ -49,19 +49,31 @@ pub(crate) enum RightsCommand {
 
 fn permission_parser() -> impl TypedValueParser<Value = Permission> {
     let all = || Permission::EVERY.iter().copied();
-    PossibleValuesParser::new(all().map(Permission::as_str))
-        .try_map(move |name| all().find(|known| known.as_str() == name).ok_or("unknown permission"))
+    PossibleValuesParser::new(all().map(Permission::as_str)).try_map(move |name| {
+        all()
+            .find(|known| known.as_str() == name)
+            .ok_or("unknown permission")
+    })
 }
 
 fn row(right: &Right) -> Vec<String> {
     vec![
-        right.user.as_ref().map_or("(anyone)".into(), NodeName::to_string),
+        right
+            .user
+            .as_ref()
+            .map_or("(anyone)".into(), NodeName::to_string),
         match (right.is_exact, right.prefix.as_str()) {
             (true, "") => "(a listing of all names)".into(),
             (true, name) => name.into(),
             (false, prefix) => format!("{prefix}…"),
         },
-        Vec::from_iter(right.permissions.iter().map(|permission| permission.as_str())).join(" "),
+        Vec::from_iter(
+            right
+                .permissions
+                .iter()
+                .map(|permission| permission.as_str()),
+        )
+        .join(" "),
     ]
 }
 
@@ -70,9 +82,11 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
         RightsCommand::Set { right, permissions } => (right, permissions),
         RightsCommand::Rm(right) => (right, Vec::new()),
         RightsCommand::Ls { name } => {
-            return context.format.print(&store.sharing(name).await?.rights, |rights| {
-                table(&["user", "names", "permissions"], rights.iter().map(row))
-            });
+            return context
+                .format
+                .print(&store.sharing(name).await?.rights, |rights| {
+                    table(&["user", "names", "permissions"], rights.iter().map(row))
+                });
         }
     };
     let right = Right {
@@ -84,7 +98,9 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
     if right.prefix.ends_with('*') && !right.is_exact && !right.permissions.is_empty() {
         return Err(Failure::usage("a prefix has no wildcards").hint("omit the final `*`"));
     }
-    store.configure(args.name.clone(), Setting::Right(right)).await?;
+    store
+        .configure(args.name.clone(), Setting::Right(right))
+        .await?;
     context.confirm(format!("changed the rights of bucket {}", args.name));
     Ok(())
 }

@@ -108,8 +108,14 @@ fn own_identity(context: &Context) -> Result<PathBuf, Failure> {
     Ok(ClientConfig::load_for_store(&context.config_file()?)?.identity_dir)
 }
 
-pub(super) async fn init(context: &Context, store: &Client, bucket: &BucketName) -> Result<(), Failure> {
-    store.seal_bucket(bucket, &reader_key(&own_identity(context)?)?).await?;
+pub(super) async fn init(
+    context: &Context,
+    store: &Client,
+    bucket: &BucketName,
+) -> Result<(), Failure> {
+    store
+        .seal_bucket(bucket, &reader_key(&own_identity(context)?)?)
+        .await?;
     context.confirm(format!("sealed bucket {bucket}"));
     Ok(())
 }
@@ -117,7 +123,9 @@ pub(super) async fn init(context: &Context, store: &Client, bucket: &BucketName)
 async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<(), Failure> {
     let keyring = store.keyring(bucket).await?;
     let key = ReaderKey::load(&own_identity(context)?).ok().flatten();
-    let secrets = keyring.as_ref().and_then(|keyring| keyring.open::<Vec<[u8; 32]>>(&key?));
+    let secrets = keyring
+        .as_ref()
+        .and_then(|keyring| keyring.open::<Vec<[u8; 32]>>(&key?));
     let keys = secrets.clone().map(SealKeys::new);
     let shown = Sealing {
         sealed: keyring.is_some(),
@@ -135,7 +143,11 @@ async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<
             .map(|id| to_hex(&id)),
         version: keyring.as_ref().map_or(0, |keyring| keyring.version),
         owner_key: keyring.as_ref().map(|keyring| Hex(keyring.signer)),
-        readers: keyring.iter().flat_map(|keyring| &keyring.readers).map(ToString::to_string).collect(),
+        readers: keyring
+            .iter()
+            .flat_map(|keyring| &keyring.readers)
+            .map(ToString::to_string)
+            .collect(),
     };
     context.format.print(&shown, |Sealing { version, lineage, binding, owner_key, readers, .. }| match owner_key {
         Some(owner) => {
@@ -155,23 +167,43 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
         SealCommand::Key { identity_dir } => {
             let directory = identity_dir.map_or_else(|| own_identity(context), Ok)?;
             if !directory.join("cert.pem").is_file() {
-                return Err(Failure::usage(format!("{} is not an identity directory", directory.display()))
-                    .hint("give the `identity_dir` of a client's or a gateway's configuration"));
+                return Err(Failure::usage(format!(
+                    "{} is not an identity directory",
+                    directory.display()
+                ))
+                .hint("give the `identity_dir` of a client's or a gateway's configuration"));
             }
             let key = reader_key(&directory)?;
-            let shown = Reader { reader: key.id().to_string(), owner_key: Hex(key.owner_key()) };
+            let shown = Reader {
+                reader: key.id().to_string(),
+                owner_key: Hex(key.owner_key()),
+            };
             return context.format.print(&shown, |shown| shown.reader.clone());
         }
-        SealCommand::Init { bucket } => return init(context, &context.connect().await?, &bucket).await,
-        SealCommand::Show { bucket } => return show(context, &context.connect().await?, &bucket).await,
+        SealCommand::Init { bucket } => {
+            return init(context, &context.connect().await?, &bucket).await;
+        }
+        SealCommand::Show { bucket } => {
+            return show(context, &context.connect().await?, &bucket).await;
+        }
         SealCommand::Reencrypt(args) => return reencrypt(context, args).await,
         SealCommand::Restore { bucket, from } => return restore(context, &bucket, from).await,
         SealCommand::Accept { bucket } => return accept(context, &bucket).await,
-        SealCommand::Add(args) => (args.bucket, KeyringChange::Add(args.readers), "added the readers to"),
-        SealCommand::Rm(args) => {
-            (args.bucket, KeyringChange::Rotate(args.readers), "removed the readers, and rotated the key of")
-        }
-        SealCommand::Rotate { bucket } => (bucket, KeyringChange::Rotate(Vec::new()), "rotated the key of"),
+        SealCommand::Add(args) => (
+            args.bucket,
+            KeyringChange::Add(args.readers),
+            "added the readers to",
+        ),
+        SealCommand::Rm(args) => (
+            args.bucket,
+            KeyringChange::Rotate(args.readers),
+            "removed the readers, and rotated the key of",
+        ),
+        SealCommand::Rotate { bucket } => (
+            bucket,
+            KeyringChange::Rotate(Vec::new()),
+            "rotated the key of",
+        ),
     };
     let store = context.connect().await?;
     store.change_keyring(&bucket, change.clone()).await?;
@@ -185,7 +217,11 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
     Ok(())
 }
 
-async fn restore(context: &Context, bucket: &BucketName, from: Option<PathBuf>) -> Result<(), Failure> {
+async fn restore(
+    context: &Context,
+    bucket: &BucketName,
+    from: Option<PathBuf>,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     match from {
         Some(file) => store.restore_keyring_from(bucket, &file).await?,

@@ -96,7 +96,9 @@ pub(crate) struct GetArgs {
 /// Uploads a file, several files or a directory.
 pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Failure> {
     let options = PutOptions {
-        chunk_size: args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX)),
+        chunk_size: args
+            .chunk_size
+            .map(|n| u32::try_from(n).unwrap_or(u32::MAX)),
         ack: args.ack.into(),
         pool: args.pool,
         scheme: args.scheme,
@@ -104,16 +106,25 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         ..PutOptions::default()
     };
     let not_text = |_| Failure::usage("the object name is not valid UTF-8");
-    let target = args.object.pop().map(OsString::into_string).transpose().map_err(not_text)?;
+    let target = args
+        .object
+        .pop()
+        .map(OsString::into_string)
+        .transpose()
+        .map_err(not_text)?;
     match target {
         Some(target) if args.recursive && args.object.is_empty() => {
             tree::put(context, args.file, Remote::parse(&target)?, options).await
         }
         _ if args.recursive => Err(Failure::usage("-r uploads one directory at a time")),
-        target if args.object.is_empty() => put_one(context, &args.file, target.as_deref(), options).await,
+        target if args.object.is_empty() => {
+            put_one(context, &args.file, target.as_deref(), options).await
+        }
         _ if args.if_match.is_some() => Err(Failure::usage("--if-match applies to only one file")),
         Some(target) if target.ends_with('/') => {
-            let files = [args.file].into_iter().chain(args.object.into_iter().map(PathBuf::from));
+            let files = [args.file]
+                .into_iter()
+                .chain(args.object.into_iter().map(PathBuf::from));
             tree::put_files(context, files.collect(), Remote::parse(&target)?, options).await
         }
         _ => Err(Failure::usage(
@@ -130,18 +141,34 @@ async fn put_one(
     options: PutOptions,
 ) -> Result<(), Failure> {
     let stdin = path.as_os_str() == "-";
-    let parse =
-        |text| parse_object(text).map_err(|why| Failure::usage(format!("invalid value {text:?}: {why}")));
+    let parse = |text| {
+        parse_object(text).map_err(|why| Failure::usage(format!("invalid value {text:?}: {why}")))
+    };
     let object = match target.map(parse).transpose()? {
         Some((bucket, Some(name))) if !name.as_str().ends_with('/') => Some((bucket, name)),
         Some((bucket, prefix)) => Some((bucket, own_name(prefix.as_ref(), path, stdin)?)),
         None => None,
     };
-    let stored = object.as_ref().map(|(bucket, name)| format!("stored {bucket}/{name}"));
-    let file = if stdin { None } else { Some(Input::open(path).await?) };
+    let stored = object
+        .as_ref()
+        .map(|(bucket, name)| format!("stored {bucket}/{name}"));
+    let file = if stdin {
+        None
+    } else {
+        Some(Input::open(path).await?)
+    };
     let store = context.connect().await?;
-    let shown = Shown::new("put", file.as_ref().map_or(0, Input::size), true, context.quiet);
-    let options = PutOptions { object, progress: Some(shown.callback()), ..options };
+    let shown = Shown::new(
+        "put",
+        file.as_ref().map_or(0, Input::size),
+        true,
+        context.quiet,
+    );
+    let options = PutOptions {
+        object,
+        progress: Some(shown.callback()),
+        ..options
+    };
     let summary = match file {
         Some(input) => input.put(&store, options).await?,
         None => store.put(&mut tokio::io::stdin(), &options).await?,
@@ -185,7 +212,11 @@ impl Input {
             let failure = Failure::usage(format!("{} is a directory", path.display()));
             return Err(failure.hint("upload its content with `wmall put -r DIR BUCKET/PREFIX/`"));
         }
-        Ok(Self { path: path.to_path_buf(), file, before })
+        Ok(Self {
+            path: path.to_path_buf(),
+            file,
+            before,
+        })
     }
 
     fn size(&self) -> u64 {
@@ -200,20 +231,34 @@ impl Input {
             return Ok(store.put(&mut self.file, &options).await?);
         }
         let failed = |e| Failure::local(format!("cannot read {}", self.path.display()), &e);
-        let handle = self.file.try_clone().await.map_err(failed)?.into_std().await;
+        let handle = self
+            .file
+            .try_clone()
+            .await
+            .map_err(failed)?
+            .into_std()
+            .await;
         let (path, before) = (self.path.clone(), self.before.clone());
         options.before_commit = Some(Arc::new(move |_, size| {
             let after = handle.metadata();
-            let after = after.map_err(|source| ClientError::Local { what: "reading the input", source })?;
+            let after = after.map_err(|source| ClientError::Local {
+                what: "reading the input",
+                source,
+            })?;
             let same = after.len() == before.len()
                 && size == after.len()
                 && after.modified().ok() == before.modified().ok();
             if same {
                 return Ok(());
             }
-            let reason = format!("{} changed while it was being read; nothing was committed", path.display());
+            let reason = format!(
+                "{} changed while it was being read; nothing was committed",
+                path.display()
+            );
             let error = RpcError::new(ErrorCode::Changed, reason);
-            Err(error.hint("upload it again when nothing is writing to it").into())
+            Err(error
+                .hint("upload it again when nothing is writing to it")
+                .into())
         }));
         Ok(store.put_seekable(&mut self.file, &options).await?)
     }
@@ -226,8 +271,12 @@ fn own_name(prefix: Option<&ObjectName>, file: &Path, stdin: bool) -> Result<Obj
         Failure::usage("the input has no file name to append after the slash")
             .hint("give the full object name, as BUCKET/NAME")
     };
-    ObjectName::new(format!("{}{}", prefix.map_or("", ObjectName::as_str), name.ok_or_else(unnamed)?))
-        .map_err(Failure::usage)
+    ObjectName::new(format!(
+        "{}{}",
+        prefix.map_or("", ObjectName::as_str),
+        name.ok_or_else(unnamed)?
+    ))
+    .map_err(Failure::usage)
 }
 
 /// Returns the file to write. A directory, or a path with a trailing slash, receives the object's own name.
@@ -246,19 +295,24 @@ fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure
 pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure> {
     if args.recursive {
         let directory = args.out.filter(|out| out.as_os_str() != "-");
-        let directory = directory.ok_or_else(|| Failure::usage("-r needs a directory, given with -O"))?;
+        let directory =
+            directory.ok_or_else(|| Failure::usage("-r needs a directory, given with -O"))?;
         return tree::get(context, Remote::parse(&args.source)?, directory).await;
     }
     let source = source_or_prefix(&args.source)?;
     let store = context.connect().await?;
-    let range = args.range.map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
+    let range = args
+        .range
+        .map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
     let download = match (&source, &args.keys_of) {
-        (_, None) => {
-            store.get(&source, range).await.map_err(|error| suggest_recursive(error, &args.source))?
-        }
+        (_, None) => store
+            .get(&source, range)
+            .await
+            .map_err(|error| suggest_recursive(error, &args.source))?,
         (Source::File(file), Some(bucket)) => {
             let keys = store.seal_keys(bucket).await?;
-            let keys = keys.ok_or_else(|| Failure::usage(format!("bucket {bucket} is not sealed")))?;
+            let keys =
+                keys.ok_or_else(|| Failure::usage(format!("bucket {bucket} is not sealed")))?;
             store.get_sealed(*file, range, keys).await?
         }
         _ => {
@@ -273,19 +327,27 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     let out = destination(args.out, &source)?;
     let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
     if out.as_os_str() == "-" {
-        download.copy_to(&mut tokio::io::stdout(), progress).await.map_err(|error| match error {
-            ClientError::Local { source, .. } => Failure::stdout(&source),
-            other => other.into(),
-        })?;
+        download
+            .copy_to(&mut tokio::io::stdout(), progress)
+            .await
+            .map_err(|error| match error {
+                ClientError::Local { source, .. } => Failure::stdout(&source),
+                other => other.into(),
+            })?;
     } else if is_whole
         && size >= MIN_RESUMED_BYTES
         && let Some((part, directory)) = open_part(&out, size).map_err(failed)?
     {
         let fetched = part.fill(&download, None, shown.callback()).await?;
-        part.publish().and_then(|()| directory.sync_all()).map_err(failed)?;
+        part.publish()
+            .and_then(|()| directory.sync_all())
+            .map_err(failed)?;
         if fetched < size {
             shown.clear();
-            context.confirm(format!("resumed: {} were already downloaded", output::bytes(size - fetched)));
+            context.confirm(format!(
+                "resumed: {} were already downloaded",
+                output::bytes(size - fetched)
+            ));
         }
     } else {
         let mut file = OutFile::create(&out).map_err(failed)?;
@@ -301,8 +363,13 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 /// Opens the part file for `out`, and its directory. Returns `None` if the download cannot be made resumable.
 fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs::File)>> {
     let path = wmall_runtime::out_file::regular_path(out)?;
-    path.as_deref().map(wmall_runtime::key_material::protect).transpose()?;
-    let Some((directory, name)) = path.as_ref().and_then(|path| path.parent().zip(path.file_name())) else {
+    path.as_deref()
+        .map(wmall_runtime::key_material::protect)
+        .transpose()?;
+    let Some((directory, name)) = path
+        .as_ref()
+        .and_then(|path| path.parent().zip(path.file_name()))
+    else {
         return Ok(None);
     };
     let directory = std::fs::File::open(directory)?;
@@ -314,7 +381,10 @@ fn default_name(source: &Source) -> PathBuf {
         Source::File(id) => PathBuf::from(id.to_string()),
         // Use only the last component, so that an object's name cannot select a local directory.
         Source::Object(_, name) => {
-            let last = name.as_str().rsplit('/').find(|p| !p.is_empty() && *p != "." && *p != "..");
+            let last = name
+                .as_str()
+                .rsplit('/')
+                .find(|p| !p.is_empty() && *p != "." && *p != "..");
             PathBuf::from(last.unwrap_or("object"))
         }
     }

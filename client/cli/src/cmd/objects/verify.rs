@@ -21,7 +21,12 @@ pub(crate) struct VerifyArgs {
 pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Result<(), Failure> {
     let store = context.connect().await?;
     let (manifest, _) = store.manifest(source).await?;
-    let shown = Shown::new("verify", manifest.chunks().len() as u64, false, context.quiet);
+    let shown = Shown::new(
+        "verify",
+        manifest.chunks().len() as u64,
+        false,
+        context.quiet,
+    );
     let report = store.verify(source, deep, Some(shown.callback())).await?;
     drop(shown);
     store.close().await;
@@ -29,16 +34,22 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
     match (report.is_good(), report.is_complete()) {
         (true, true) => return Ok(()),
         (true, false) => {
-            let why =
-                format!("no damage was found, but {} pieces could not be checked", report.pieces_unasked);
+            let why = format!(
+                "no damage was found, but {} pieces could not be checked",
+                report.pieces_unasked
+            );
             return Err(Failure::check("verify_incomplete", why).hint(
                 "`wmall status` shows which data nodes do not respond; verify again when they are back",
             ));
         }
         (false, _) => {}
     }
-    let why = format!("{} chunks unreadable, {} pieces bad", report.unreadable, report.pieces_bad);
-    Err(Failure::check("verify_failed", why).hint("`wmall chunk show` lists the disks that store a chunk"))
+    let why = format!(
+        "{} chunks unreadable, {} pieces bad",
+        report.unreadable, report.pieces_bad
+    );
+    Err(Failure::check("verify_failed", why)
+        .hint("`wmall chunk show` lists the disks that store a chunk"))
 }
 
 fn describe(report: &VerifyReport) -> String {
@@ -58,7 +69,10 @@ fn describe(report: &VerifyReport) -> String {
         report.pieces_absent
     );
     for trouble in &report.troubles {
-        let node = trouble.node.as_ref().map_or_else(String::new, |n| format!(" on {n}"));
+        let node = trouble
+            .node
+            .as_ref()
+            .map_or_else(String::new, |n| format!(" on {n}"));
         text += &format!("\n  {}{node}: {}", trouble.chunk, trouble.what);
     }
     if report.troubles_unlisted > 0 {

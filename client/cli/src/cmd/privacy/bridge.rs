@@ -40,7 +40,9 @@ pub(crate) enum BridgeCommand {
         out: DecisionFile,
     },
     /// Lock an amount, or burn vouchers, for an account on the other chain.
-    #[command(after_help = "wmall bridge send --peer channels/tea.toml $ACCOUNT --amount 25 --key shop.key")]
+    #[command(
+        after_help = "wmall bridge send --peer channels/tea.toml $ACCOUNT --amount 25 --key shop.key"
+    )]
     Send {
         #[command(flatten)]
         peer: PeerArgs,
@@ -118,12 +120,21 @@ async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<
     let mut done = Relay::default();
     for (from, to) in [(one, other), (other, one)] {
         let id = from.link(&to.genesis().id().0.0).await?.peer;
-        for transfer in from.outbox().await?.iter().filter(|transfer| transfer.peer == id) {
+        for transfer in from
+            .outbox()
+            .await?
+            .iter()
+            .filter(|transfer| transfer.peer == id)
+        {
             match from.relay(to, key, transfer).await {
                 Ok(Relayed::Delivered) => done.delivered += 1,
                 Ok(Relayed::Refunded) => done.refunded += 1,
                 Err(error) => {
-                    eprintln!("transfer {} to chain {:.16}: {error}", transfer.id, Hex(id).to_string());
+                    eprintln!(
+                        "transfer {} to chain {:.16}: {error}",
+                        transfer.id,
+                        Hex(id).to_string()
+                    );
                     done.failed += 1;
                 }
             }
@@ -143,7 +154,10 @@ async fn relay(
 ) -> Outcome {
     let print = |done: &Relay| {
         context.format.print(done, |done| {
-            format!("{} delivered, {} refunded, {} failed", done.delivered, done.refunded, done.failed)
+            format!(
+                "{} delivered, {} refunded, {} failed",
+                done.delivered, done.refunded, done.failed
+            )
         })
     };
     loop {
@@ -155,7 +169,11 @@ async fn relay(
                     .hint("run it again; a transfer is refunded after its deadline"));
             }
             Err(failure) if !watch => return Err(failure),
-            Ok(Relay { delivered: 0, refunded: 0, failed: 0 }) => POLL,
+            Ok(Relay {
+                delivered: 0,
+                refunded: 0,
+                failed: 0,
+            }) => POLL,
             Ok(done) => print(&done).map(|()| if done.failed == 0 { POLL } else { RETRY })?,
             Err(failure) => {
                 eprintln!("warning: {}; trying again", failure.reason());
@@ -172,8 +190,16 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     for peer in &peers {
         links.push(chain.link(&peer.chain).await?);
     }
-    let shown = Bridges { peers, open: chain.outbox().await?, links };
-    let labels = Labels::of(chain, Vec::from_iter(shown.peers.iter().map(|peer| peer.asset))).await;
+    let shown = Bridges {
+        peers,
+        open: chain.outbox().await?,
+        links,
+    };
+    let labels = Labels::of(
+        chain,
+        Vec::from_iter(shown.peers.iter().map(|peer| peer.asset)),
+    )
+    .await;
     let short = |id: [u8; 32]| format!("{:.16}", Hex(id).to_string());
     let peer = |peer: &Peer| {
         let side = if peer.is_voucher {
@@ -182,8 +208,16 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             format!("locks {}", labels.show(peer.asset, peer.locked))
         };
         let link = shown.links.iter().find(|link| link.peer == peer.chain);
-        let pause = if link.is_some_and(|link| link.is_paused) { " (paused)" } else { "" };
-        vec![short(link.map_or(peer.chain, |link| link.trusted)), peer.epoch.to_string(), side + pause]
+        let pause = if link.is_some_and(|link| link.is_paused) {
+            " (paused)"
+        } else {
+            ""
+        };
+        vec![
+            short(link.map_or(peer.chain, |link| link.trusted)),
+            peer.epoch.to_string(),
+            side + pause,
+        ]
     };
     let transfer = |one: &Transfer| {
         let amount = shown
@@ -206,7 +240,10 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         } else {
             format!(
                 "{peers}\n\n{}",
-                table(&["transfer", "peer", "amount", "to", "deadline"], open.iter().map(transfer))
+                table(
+                    &["transfer", "peer", "amount", "to", "deadline"],
+                    open.iter().map(transfer)
+                )
             )
         }
     })
@@ -215,13 +252,20 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeCommand) -> Outcome {
     let open = |args: PeerArgs| match context.with_config(args.peer).chain()? {
         peer if peer.genesis().id() == chain.genesis().id() => {
-            Err(Failure::usage("--peer names this chain itself").hint("give the other chain's configuration"))
+            Err(Failure::usage("--peer names this chain itself")
+                .hint("give the other chain's configuration"))
         }
         peer => Ok(peer),
     };
     let paused = matches!(command, BridgeCommand::Pause { .. });
     match command {
-        BridgeCommand::Connect { peer, lock, vouchers, symbol, out } => {
+        BridgeCommand::Connect {
+            peer,
+            lock,
+            vouchers,
+            symbol,
+            out,
+        } => {
             let peer = open(peer)?;
             let body = match chain.repointing(&peer).await? {
                 Some(body) => body,
@@ -234,26 +278,59 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
                 Failure::usage("no bridge of this chain trusts a predecessor of the peer")
                     .hint("`wmall bridge ls` lists the bridges")
             };
-            propose(context, chain, chain.repointing(&open(peer)?).await?.ok_or_else(none)?, &out).await
+            propose(
+                context,
+                chain,
+                chain.repointing(&open(peer)?).await?.ok_or_else(none)?,
+                &out,
+            )
+            .await
         }
         BridgeCommand::Pause { peer, out } | BridgeCommand::Resume { peer, out } => {
-            propose(context, chain, Act::Pause { peer: open(peer)?.genesis().id().0.0, paused }.body(), &out)
-                .await
+            propose(
+                context,
+                chain,
+                Act::Pause {
+                    peer: open(peer)?.genesis().id().0.0,
+                    paused,
+                }
+                .body(),
+                &out,
+            )
+            .await
         }
-        BridgeCommand::Send { peer, to, amount, ttl, reference, execute: args } => {
+        BridgeCommand::Send {
+            peer,
+            to,
+            amount,
+            ttl,
+            reference,
+            execute: args,
+        } => {
             let other = open(peer)?;
             let peer = other.genesis().id().0.0;
             let to = to.checked(chain).await?;
-            let (_, units) = amount.of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset)).await?;
+            let (_, units) = amount
+                .of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset))
+                .await?;
             // A sender need not have access to the other chain.
-            if let Err(missing @ ChainError::NotFound(_)) = other.peer(&chain.genesis().id().0.0).await {
+            if let Err(missing @ ChainError::NotFound(_)) =
+                other.peer(&chain.genesis().id().0.0).await
+            {
                 return Err(missing.into());
             }
             let timeout_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             execute(
                 context,
                 chain,
-                Act::Send { peer, to, units, timeout_ms, reference: reference.unwrap_or_default() }.body(),
+                Act::Send {
+                    peer,
+                    to,
+                    units,
+                    timeout_ms,
+                    reference: reference.unwrap_or_default(),
+                }
+                .body(),
                 &args,
             )
             .await
@@ -275,24 +352,37 @@ async fn side(
 ) -> Outcome<Side> {
     let Some(asset) = vouchers else {
         return Ok(Side::Lock {
-            asset: lock.ok_or_else(|| Failure::usage("give --lock or --vouchers"))?.id(chain).await?,
+            asset: lock
+                .ok_or_else(|| Failure::usage("give --lock or --vouchers"))?
+                .id(chain)
+                .await?,
         });
     };
     let info = asset.info(peer).await?;
     if let Ok(known) = peer.peer(&chain.genesis().id().0.0).await
         && known.asset != info.id
     {
-        let why =
-            format!("the peer locks its asset {} for this chain, and not asset {}", known.asset, info.id);
-        return Err(Failure::usage(why).hint("name that asset, or have the other council connect again"));
+        let why = format!(
+            "the peer locks its asset {} for this chain, and not asset {}",
+            known.asset, info.id
+        );
+        return Err(
+            Failure::usage(why).hint("name that asset, or have the other council connect again")
+        );
     }
     let symbol = symbol.or(info.terms.map(|terms| terms.symbol));
     let symbol = symbol
-        .ok_or_else(|| Failure::usage("the asset has no symbol; give the vouchers one with --symbol"))?
+        .ok_or_else(|| {
+            Failure::usage("the asset has no symbol; give the vouchers one with --symbol")
+        })?
         .to_ascii_uppercase();
     let decimals = info.asset.decimals;
     Ok(match chain.protocol().await?.min(peer.protocol().await?) {
-        4.. => Side::BoundVouchers { of: info.id, symbol, decimals },
+        4.. => Side::BoundVouchers {
+            of: info.id,
+            symbol,
+            decimals,
+        },
         _ => Side::Vouchers { symbol, decimals },
     })
 }

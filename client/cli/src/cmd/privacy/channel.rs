@@ -99,19 +99,41 @@ fn failed(error: &dyn std::error::Error) -> Failure {
 }
 
 /// Writes this client's configuration for a channel, unless it has one.
-fn remember(context: &Context, name: &str, genesis: &Path, validators: &[MetadataAddress]) -> Outcome {
+fn remember(
+    context: &Context,
+    name: &str,
+    genesis: &Path,
+    validators: &[MetadataAddress],
+) -> Outcome {
     let file = config_of(context, name)?;
     let own = context.client_config()?;
     if !file.exists() {
-        let [identity_dir, genesis] =
-            [&own.identity_dir, genesis].map(|path| std::path::absolute(path).map_err(|e| failed(&e)));
-        let validators =
-            validators.iter().map(|validator| init::rpc_address(&validator.address).into()).collect();
-        let chain = Some(ChainConfig { validators, genesis: genesis?, access: None });
+        let [identity_dir, genesis] = [&own.identity_dir, genesis]
+            .map(|path| std::path::absolute(path).map_err(|e| failed(&e)));
+        let validators = validators
+            .iter()
+            .map(|validator| init::rpc_address(&validator.address).into())
+            .collect();
+        let chain = Some(ChainConfig {
+            validators,
+            genesis: genesis?,
+            access: None,
+        });
         create_directory(&directory(context)?)?;
-        write_config(&file, ClientConfig { identity_dir: identity_dir?, chain, ..own }.to_text())?;
+        write_config(
+            &file,
+            ClientConfig {
+                identity_dir: identity_dir?,
+                chain,
+                ..own
+            }
+            .to_text(),
+        )?;
     }
-    line(&format!("use the channel with `wmall --config {}`", file.display()))
+    line(&format!(
+        "use the channel with `wmall --config {}`",
+        file.display()
+    ))
 }
 
 /// Fails if this client knows another channel by this name.
@@ -121,8 +143,11 @@ fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome 
         && Some(context.with_config(file.clone()).chain()?.genesis().id())
             != genesis.load().ok().map(|new| new.id())
     {
-        return Err(Failure::usage(format!("{} is that of another channel named {name}", file.display()))
-            .hint("choose another name, or move that file"));
+        return Err(Failure::usage(format!(
+            "{} is that of another channel named {name}",
+            file.display()
+        ))
+        .hint("choose another name, or move that file"));
     }
     Ok(())
 }
@@ -138,19 +163,34 @@ async fn join(
     let id = files.load().map_err(|e| failed(&e))?.id();
     let sections = files.sections().map_err(|e| failed(&e))?;
     let name = channel_name(&sections).and_then(|name| NodeName::new(name).ok());
-    let name =
-        name.ok_or_else(|| Failure::usage(format!("{} is not the genesis of a channel", genesis.display())))?;
+    let name = name.ok_or_else(|| {
+        Failure::usage(format!(
+            "{} is not the genesis of a channel",
+            genesis.display()
+        ))
+    })?;
     let name = name.as_str();
     let copy = GenesisFiles::new(&dir.join("genesis"));
     let user = init::store_name(Some(name), &validator.name)?;
     check_name(context, name, &files)?;
     let file = dir.join("validator.toml");
-    if copy.exists() && copy.load().map_err(|e| failed(&e))?.id() != id || file.exists() && !copy.exists() {
-        return Err(Failure::usage(format!("{} belongs to another validator", dir.display()))
-            .hint("use another directory"));
+    if copy.exists() && copy.load().map_err(|e| failed(&e))?.id() != id
+        || file.exists() && !copy.exists()
+    {
+        return Err(
+            Failure::usage(format!("{} belongs to another validator", dir.display()))
+                .hint("use another directory"),
+        );
     }
     let asked = async {
-        Ok::<_, Failure>(context.with_config(config_of(context, name)?).chain()?.validators().await?.epoch)
+        Ok::<_, Failure>(
+            context
+                .with_config(config_of(context, name)?)
+                .chain()?
+                .validators()
+                .await?
+                .epoch,
+        )
     };
     let epoch = match epoch {
         Some(epoch) => epoch,
@@ -160,9 +200,15 @@ async fn join(
         })?,
     };
     let scope = |bucket: Result<_, _>| {
-        Ok::<_, Failure>(Scope { bucket: Some(bucket.map_err(|e| failed(&e))?), access: Access::Write })
+        Ok::<_, Failure>(Scope {
+            bucket: Some(bucket.map_err(|e| failed(&e))?),
+            access: Access::Write,
+        })
     };
-    let scopes = [scope(wmall_archive::long_bucket(&id))?, scope(wmall_archive::short_bucket(&id))?];
+    let scopes = [
+        scope(wmall_archive::long_bucket(&id))?,
+        scope(wmall_archive::short_bucket(&id))?,
+    ];
     create_directory(dir)?;
     let equipped = init::equip(
         &context.connect().await?,
@@ -194,20 +240,43 @@ async fn join(
     let key = load(&config.raw.key)?;
     let request = dir.join("ready");
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
-    replace(&request, &encode(&Ready::sign(&id, Epoch(epoch), validator.address.to_string(), signer)))?;
+    replace(
+        &request,
+        &encode(&Ready::sign(
+            &id,
+            Epoch(epoch),
+            validator.address.to_string(),
+            signer,
+        )),
+    )?;
     line(&format!(
         "start validator {} with `wmall --config {} validator run`\nthe channel's council adds it with `wmall chain council seats --add {}`",
         show_key(&key.public()),
         file.display(),
         request.display()
     ))?;
-    remember(context, name, &dir.join("genesis"), std::slice::from_ref(validator))
+    remember(
+        context,
+        name,
+        &dir.join("genesis"),
+        std::slice::from_ref(validator),
+    )
 }
 
 async fn describe(context: &Context, config: PathBuf) -> Channel {
-    let name = config.file_stem().unwrap_or_default().to_string_lossy().into();
-    let mut shown =
-        Channel { name, config: config.clone(), chain: None, epoch: None, members: Vec::new(), error: None };
+    let name = config
+        .file_stem()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into();
+    let mut shown = Channel {
+        name,
+        config: config.clone(),
+        chain: None,
+        epoch: None,
+        members: Vec::new(),
+        error: None,
+    };
     let read = async {
         let chain = context.with_config(config).chain()?;
         shown.chain = Some(chain.genesis().id().0.into());
@@ -216,7 +285,10 @@ async fn describe(context: &Context, config: PathBuf) -> Channel {
         shown.members = validators
             .seats
             .into_iter()
-            .map(|seat| Member { key: seat.key, address: seat.address })
+            .map(|seat| Member {
+                key: seat.key,
+                address: seat.address,
+            })
             .collect();
         Ok::<_, Failure>(())
     };
@@ -225,10 +297,15 @@ async fn describe(context: &Context, config: PathBuf) -> Channel {
 }
 
 async fn list(context: &Context) -> Outcome {
-    let entries =
-        std::fs::read_dir(directory(context)?).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut files =
-        Vec::from_iter(entries.filter(|path| path.extension().is_some_and(|extension| extension == "toml")));
+    let entries = std::fs::read_dir(directory(context)?)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    let mut files = Vec::from_iter(entries.filter(|path| {
+        path.extension()
+            .is_some_and(|extension| extension == "toml")
+    }));
     files.sort();
     let channels =
         futures_util::future::join_all(files.into_iter().map(|file| describe(context, file))).await;
@@ -241,14 +318,19 @@ async fn list(context: &Context) -> Outcome {
                 address,
             ]
         };
-        let members = channel
-            .members
-            .iter()
-            .map(|member| row(show_key(&member.key.0), member.address.clone().unwrap_or_default()));
+        let members = channel.members.iter().map(|member| {
+            row(
+                show_key(&member.key.0),
+                member.address.clone().unwrap_or_default(),
+            )
+        });
         Vec::from_iter(members.chain(channel.error.clone().map(|error| row("-".into(), error))))
     };
     context.format.print(&channels, |channels| {
-        table(&["channel", "epoch", "validator", "address"], channels.iter().flat_map(rows))
+        table(
+            &["channel", "epoch", "validator", "address"],
+            channels.iter().flat_map(rows),
+        )
     })
 }
 
@@ -261,17 +343,32 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
             init::init(context, chain, Some(name.as_str())).await?;
             remember(context, name.as_str(), &genesis, &validators)
         }
-        ChannelCommand::Join { genesis, dir, validator, epoch } => {
-            join(context, &genesis, &dir, &validator, epoch).await
-        }
-        ChannelCommand::Leave { name, validator, out } => {
+        ChannelCommand::Join {
+            genesis,
+            dir,
+            validator,
+            epoch,
+        } => join(context, &genesis, &dir, &validator, epoch).await,
+        ChannelCommand::Leave {
+            name,
+            validator,
+            out,
+        } => {
             let file = config_of(context, name.as_str())?;
             if !file.exists() {
-                return Err(Failure::check("not_found", format!("this client has no channel {name}"))
-                    .hint("`wmall channel ls` lists them"));
+                return Err(Failure::check(
+                    "not_found",
+                    format!("this client has no channel {name}"),
+                )
+                .hint("`wmall channel ls` lists them"));
             }
             let channel = context.with_config(file.clone());
-            let seats = CouncilCommand::Seats { add: Vec::new(), remove: vec![validator], force: false, out };
+            let seats = CouncilCommand::Seats {
+                add: Vec::new(),
+                remove: vec![validator],
+                force: false,
+                out,
+            };
             council::run(&channel, &channel.chain()?, seats).await?;
             context.confirm(format!(
                 "sign and submit it with `--config {}`; then revoke the member's store identity, RPC tokens and entries in `followers.allow`",

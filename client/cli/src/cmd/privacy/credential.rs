@@ -1,7 +1,8 @@
 //! `wmall credential`: weekly attributes from an issuer, and payments and polls under pseudonyms.
 
 use wmall_chain_runtime::credentials::{
-    Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, WeeklyCertificate, end_of_week, week_of,
+    Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, WeeklyCertificate, end_of_week,
+    week_of,
 };
 use wmall_client::CredentialFile;
 
@@ -156,7 +157,10 @@ pub(crate) struct ShownPurpose {
 
 impl PurposeArgs {
     fn id(self) -> Outcome<PurposeId> {
-        Ok(PurposeId { owner: id_of(self.owner)?, name: self.name })
+        Ok(PurposeId {
+            owner: id_of(self.owner)?,
+            name: self.name,
+        })
     }
 }
 
@@ -168,11 +172,18 @@ fn parse_attribute(text: &str) -> Result<(String, String), &'static str> {
 
 /// Returns the value given for each attribute of the issuer.
 fn values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<String>>> {
-    let value = |name: &String| given.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
+    let value = |name: &String| {
+        given
+            .iter()
+            .find(|(own, _)| own == name)
+            .map(|(_, value)| value.clone())
+    };
     let values = Vec::from_iter(issuer.attributes.iter().map(value));
     if values.iter().flatten().count() != given.len() {
-        return Err(Failure::usage("an attribute is unknown, or was given twice")
-            .hint(format!("the issuer has {:?}", issuer.attributes)));
+        return Err(
+            Failure::usage("an attribute is unknown, or was given twice")
+                .hint(format!("the issuer has {:?}", issuer.attributes)),
+        );
     }
     Ok(values)
 }
@@ -186,31 +197,57 @@ async fn certify(
     is_plain: bool,
 ) -> Outcome<Body> {
     if holders.len() > MAX_HOLDERS {
-        return Err(Failure::usage(format!("one command certifies at most {MAX_HOLDERS} holders")));
+        return Err(Failure::usage(format!(
+            "one command certifies at most {MAX_HOLDERS} holders"
+        )));
     }
     let mut certificates = Vec::new();
     let issuer = chain.issuer(&key.account()).await?;
     let values: Option<Vec<String>> = values(&issuer, set)?.into_iter().collect();
-    let values =
-        values.ok_or_else(|| Failure::usage(format!("give --set for each of {:?}", issuer.attributes)))?;
+    let values = values
+        .ok_or_else(|| Failure::usage(format!("give --set for each of {:?}", issuer.attributes)))?;
     for holder in holders {
         let holder = id_of(holder)?;
         certificates.push(match is_plain {
-            true => WeeklyCertificate { holder, week, values: values.clone(), signature: Vec::new() },
-            false => chain.certificate(&key, holder, (week, values.clone())).await?,
+            true => WeeklyCertificate {
+                holder,
+                week,
+                values: values.clone(),
+                signature: Vec::new(),
+            },
+            false => {
+                chain
+                    .certificate(&key, holder, (week, values.clone()))
+                    .await?
+            }
         });
     }
     Ok(Act::Certify { certificates }.body())
 }
 
 async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
-    let OpenArgs { name, issuer, require, options, ttl, allowance, budget, asset, execute: args } = args;
+    let OpenArgs {
+        name,
+        issuer,
+        require,
+        options,
+        ttl,
+        allowance,
+        budget,
+        asset,
+        execute: args,
+    } = args;
     let issuer = id_of(issuer)?;
     let allowance = match allowance.zip(budget) {
         Some((units, budget)) => {
             let info = asset.info(chain).await?;
-            let [units, budget] = [units, budget].map(|amount| parse_amount(&amount, info.asset.decimals));
-            Some(Allowance { asset: info.id, units: units?, budget: budget? })
+            let [units, budget] =
+                [units, budget].map(|amount| parse_amount(&amount, info.asset.decimals));
+            Some(Allowance {
+                asset: info.id,
+                units: units?,
+                budget: budget?,
+            })
         }
         None => None,
     };
@@ -225,7 +262,13 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
     execute(context, chain, Act::Open { name, terms }.body(), &args).await
 }
 
-async fn fetch(context: &Context, chain: &ChainClient, issuer: AccountId, key: &Path, out: &Path) -> Outcome {
+async fn fetch(
+    context: &Context,
+    chain: &ChainClient,
+    issuer: AccountId,
+    key: &Path,
+    out: &Path,
+) -> Outcome {
     let file = chain.credential(&load(key)?, issuer).await?;
     write_secret(out, &file.to_bytes())?;
     for certificate in file.certificates() {
@@ -245,16 +288,27 @@ async fn enrol(
     file: &Path,
     args: &ExecuteArgs,
 ) -> Outcome {
-    let credential = CredentialFile::read(&read_at_most(file, MAX_FILE_BYTES)?).ok_or_else(|| {
-        Failure::usage(format!("{} is not a valid credential", file.display()))
-            .hint("save it again with `wmall credential fetch`")
-    })?;
+    let credential =
+        CredentialFile::read(&read_at_most(file, MAX_FILE_BYTES)?).ok_or_else(|| {
+            Failure::usage(format!("{} is not a valid credential", file.display()))
+                .hint("save it again with `wmall credential fetch`")
+        })?;
     let payers = args.payers()?;
-    if credential.certificates().iter().any(|certificate| payers.contains(&certificate.holder)) {
+    if credential
+        .certificates()
+        .iter()
+        .any(|certificate| payers.contains(&certificate.holder))
+    {
         return Err(Failure::usage("your known account would send or pay for this, which links it to the pseudonym")
             .hint("use a fresh key from `wmall chain key new`; the purpose's owner can pay with --fee-payer and --draft"));
     }
-    execute_proven(context, chain, chain.enrolment(&credential, purpose).await?, args).await
+    execute_proven(
+        context,
+        chain,
+        chain.enrolment(&credential, purpose).await?,
+        args,
+    )
+    .await
 }
 
 async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome {
@@ -265,10 +319,17 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
         format!("issuer     {}", terms.issuer.address()),
         format!("closes     {}", time(terms.until_ms)),
     ];
-    let required =
-        attributes.iter().zip(&terms.requires).filter_map(|(name, value)| Some((name, value.as_ref()?)));
+    let required = attributes
+        .iter()
+        .zip(&terms.requires)
+        .filter_map(|(name, value)| Some((name, value.as_ref()?)));
     lines.extend(required.map(|(name, value)| printable(&format!("requires   {name}={value}"))));
-    if let Some(Allowance { asset, units, budget }) = terms.allowance {
+    if let Some(Allowance {
+        asset,
+        units,
+        budget,
+    }) = terms.allowance
+    {
         let labels = Labels::of(chain, [asset]).await;
         lines.push(format!(
             "allowance  {}, with {} left",
@@ -284,31 +345,73 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
             .zip(&purpose.votes)
             .map(|(option, votes)| printable(&format!("votes      {votes} for {option}"))),
     );
-    context.format.print(&ShownPurpose { purpose, attributes }, |_| lines.join("\n"))
+    context.format.print(
+        &ShownPurpose {
+            purpose,
+            attributes,
+        },
+        |_| lines.join("\n"),
+    )
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: CredentialCommand) -> Outcome {
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: CredentialCommand,
+) -> Outcome {
     let (body, args) = match command {
-        CredentialCommand::Issuer { attributes, execute } => {
-            (chain.found_issuer(&execute.key()?, attributes)?, execute)
-        }
+        CredentialCommand::Issuer {
+            attributes,
+            execute,
+        } => (chain.found_issuer(&execute.key()?, attributes)?, execute),
         CredentialCommand::Apply { issuer, execute } => {
             (chain.application(&execute.key()?, id_of(issuer)?)?, execute)
         }
-        CredentialCommand::Certify { holders, set, next_week, plain, execute } => (
-            certify(chain, execute.key()?, holders, &set, week_of(now_ms()) + u64::from(next_week), plain)
-                .await?,
+        CredentialCommand::Certify {
+            holders,
+            set,
+            next_week,
+            plain,
+            execute,
+        } => (
+            certify(
+                chain,
+                execute.key()?,
+                holders,
+                &set,
+                week_of(now_ms()) + u64::from(next_week),
+                plain,
+            )
+            .await?,
             execute,
         ),
-        CredentialCommand::Pay { purpose, payment: MoveArgs { amount, asset, reference, execute } } => {
+        CredentialCommand::Pay {
+            purpose,
+            payment:
+                MoveArgs {
+                    amount,
+                    asset,
+                    reference,
+                    execute,
+                },
+        } => {
             let (asset, units) = amount.of(chain, &asset).await?;
             (
-                Act::Pay { purpose: purpose.id()?, asset, units, reference: reference.unwrap_or_default() }
-                    .body(),
+                Act::Pay {
+                    purpose: purpose.id()?,
+                    asset,
+                    units,
+                    reference: reference.unwrap_or_default(),
+                }
+                .body(),
                 execute,
             )
         }
-        CredentialCommand::Vote { purpose, option, execute } => {
+        CredentialCommand::Vote {
+            purpose,
+            option,
+            execute,
+        } => {
             let purpose = purpose.id()?;
             let options = chain.purpose(&purpose).await?.terms.options;
             let at = options.iter().position(|known| *known == option);
@@ -316,13 +419,24 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Credent
                 Failure::usage(format!("there is no option {option:?}"))
                     .hint(format!("the options are {options:?}"))
             })?;
-            (Act::Vote { purpose, option: at as u8 }.body(), execute)
+            (
+                Act::Vote {
+                    purpose,
+                    option: at as u8,
+                }
+                .body(),
+                execute,
+            )
         }
         CredentialCommand::Fetch { issuer, out, sign } => {
             return fetch(context, chain, id_of(issuer)?, &sign.key, &out).await;
         }
         CredentialCommand::Open(args) => return open(context, chain, args).await,
-        CredentialCommand::Enrol { purpose, credential, execute } => {
+        CredentialCommand::Enrol {
+            purpose,
+            credential,
+            execute,
+        } => {
             return enrol(context, chain, purpose.id()?, &credential, &execute).await;
         }
         CredentialCommand::Show(purpose) => return show(context, chain, &purpose.id()?).await,

@@ -48,7 +48,9 @@ pub(crate) enum HiddenCommand {
     #[command(after_help = "wmall hidden shield --amount 100 --asset TEA --key alice.key")]
     Shield(MoveArgs),
     /// Pay a hidden amount. The two accounts stay visible.
-    #[command(after_help = "wmall hidden transfer $ACCOUNT --amount 12.50 --asset TEA --key alice.key")]
+    #[command(
+        after_help = "wmall hidden transfer $ACCOUNT --amount 12.50 --asset TEA --key alice.key"
+    )]
     Transfer {
         /// Address or id of the recipient, who must have run `wmall private register`.
         to: Recipient,
@@ -108,9 +110,15 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
     let key = args.execute.key()?;
     let (asset, units) = args.amount.of(chain, &args.asset).await?;
     if units == 0 || args.execute.shared_account().is_some() {
-        return Err(Failure::usage("a hidden payment moves at least 1 unit, for the key's own account"));
+        return Err(Failure::usage(
+            "a hidden payment moves at least 1 unit, for the key's own account",
+        ));
     }
-    if chain.pool(asset).await?.auditor.is_some_and(|auditor| auditor != key.account())
+    if chain
+        .pool(asset)
+        .await?
+        .auditor
+        .is_some_and(|auditor| auditor != key.account())
         && !args.execute.is_draft()
     {
         return Err(Failure::usage("the asset's auditor must sign too")
@@ -121,7 +129,9 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
     if !reference.is_empty()
         && let Some(first) = chain.reference(&key.account(), &reference).await?
     {
-        let is_same = chain.is_same_hidden(&key, &first, payment, asset, units).await;
+        let is_same = chain
+            .is_same_hidden(&key, &first, payment, asset, units)
+            .await;
         if is_same == Some(false) {
             return Err(Failure::of_result(
                 REFERENCE_USED,
@@ -129,7 +139,9 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
             ));
         }
         if is_same.is_none() {
-            eprintln!("warning: the first payment's hidden amount cannot be compared with this one");
+            eprintln!(
+                "warning: the first payment's hidden amount cannot be compared with this one"
+            );
         }
         return repeated(context, chain, &first).await;
     }
@@ -139,7 +151,9 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
     execute_proven(
         context,
         chain,
-        chain.hidden_payment(&key, payment, (asset, units), reference).await?,
+        chain
+            .hidden_payment(&key, payment, (asset, units), reference)
+            .await?,
         &args.execute,
     )
     .await
@@ -150,47 +164,103 @@ async fn balance(context: &Context, chain: &ChainClient, asset: AssetId, key: &K
     let mut notes = chain.notes(key).await?;
     let labels = Labels::of(chain, [asset]).await;
     notes.retain(|note| note.asset == asset);
-    let units = notes.iter().fold(0u64, |sum, note| sum.saturating_add(note.units));
-    context.format.print(&Balance { units, notes, pool }, |Balance { notes, .. }| {
-        let row =
-            |note: &OwnNote| vec![note.id.to_string(), labels.show(asset, note.units), note.from.address()];
-        let notes = table(&["note", "amount", "from"], notes.iter().map(row));
-        format!(
-            "{notes}\nhidden balance: {}, of {} in the pool",
-            labels.show(asset, units),
-            labels.show(asset, pool.total)
-        )
-    })
+    let units = notes
+        .iter()
+        .fold(0u64, |sum, note| sum.saturating_add(note.units));
+    context.format.print(
+        &Balance { units, notes, pool },
+        |Balance { notes, .. }| {
+            let row = |note: &OwnNote| {
+                vec![
+                    note.id.to_string(),
+                    labels.show(asset, note.units),
+                    note.from.address(),
+                ]
+            };
+            let notes = table(&["note", "amount", "from"], notes.iter().map(row));
+            format!(
+                "{notes}\nhidden balance: {}, of {} in the pool",
+                labels.show(asset, units),
+                labels.show(asset, pool.total)
+            )
+        },
+    )
 }
 
-async fn audit(context: &Context, chain: &ChainClient, file: &Path, key: &KeyFile, approve: bool) -> Outcome {
+async fn audit(
+    context: &Context,
+    chain: &ChainClient,
+    file: &Path,
+    key: &KeyFile,
+    approve: bool,
+) -> Outcome {
     let draft = read_draft(chain, file)?;
     let sender = draft.unsigned.sender;
     let planner = chain.planner(key);
     let (action, notes) = planner.audit(&draft).await?;
-    let signed =
-        if approve { Some(planner.check_draft(draft, SigningAs::Auditor).await?.sign(key)?) } else { None };
+    let signed = if approve {
+        Some(
+            planner
+                .check_draft(draft, SigningAs::Auditor)
+                .await?
+                .sign(key)?,
+        )
+    } else {
+        None
+    };
     let asset = action.asset;
     let labels = Labels::of(chain, [action.asset]).await;
-    let shown =
-        Audit { sender, asset, shield: action.shield, unshield: action.unshield, notes, signed: approve };
-    context.format.print(&shown, |Audit { shield, unshield, notes, .. }| {
-        let public =
-            [("shields  ", shield), ("unshields", unshield)].into_iter().filter(|(_, units)| **units > 0);
-        let public = public.map(|(verb, units)| format!("{verb}  {}\n", labels.show(asset, *units)));
-        let notes = notes.iter().map(|note| {
-            format!("pays       {} to {}\n", labels.show(asset, note.units), note.owner.address())
-        });
-        let next =
-            if approve { "signed; send it with `wmall chain submit`" } else { "add --sign to approve it" };
-        format!("sender     {}\n{}{next}", sender.address(), String::from_iter(public.chain(notes)))
-    })?;
+    let shown = Audit {
+        sender,
+        asset,
+        shield: action.shield,
+        unshield: action.unshield,
+        notes,
+        signed: approve,
+    };
+    context.format.print(
+        &shown,
+        |Audit {
+             shield,
+             unshield,
+             notes,
+             ..
+         }| {
+            let public = [("shields  ", shield), ("unshields", unshield)]
+                .into_iter()
+                .filter(|(_, units)| **units > 0);
+            let public =
+                public.map(|(verb, units)| format!("{verb}  {}\n", labels.show(asset, *units)));
+            let notes = notes.iter().map(|note| {
+                format!(
+                    "pays       {} to {}\n",
+                    labels.show(asset, note.units),
+                    note.owner.address()
+                )
+            });
+            let next = if approve {
+                "signed; send it with `wmall chain submit`"
+            } else {
+                "add --sign to approve it"
+            };
+            format!(
+                "sender     {}\n{}{next}",
+                sender.address(),
+                String::from_iter(public.chain(notes))
+            )
+        },
+    )?;
     signed.map_or(Ok(()), |signed| replace(file, &encode(&signed)))
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenCommand) -> Outcome {
     match command {
-        HiddenCommand::Enable { asset, auditor, out, execute: args } => {
+        HiddenCommand::Enable {
+            asset,
+            auditor,
+            out,
+            execute: args,
+        } => {
             let auditor = match auditor {
                 Some(auditor) => Some(auditor.checked(chain).await?),
                 None => None,
@@ -202,16 +272,22 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
             let body = Act::Enable { asset, auditor }.body();
             match out {
                 Some(out) => propose(context, chain, body, &out).await,
-                None if chain.table_entry(&POINT, &()).await? == Some(asset) => {
-                    Err(Failure::usage("only the council can allow hidden amounts of POINT")
-                        .hint("draft its decision with --out FILE"))
-                }
+                None if chain.table_entry(&POINT, &()).await? == Some(asset) => Err(
+                    Failure::usage("only the council can allow hidden amounts of POINT")
+                        .hint("draft its decision with --out FILE"),
+                ),
                 None => execute(context, chain, body, &args).await,
             }
         }
         HiddenCommand::Shield(args) => pay(context, chain, Payment::Shield, args).await,
         HiddenCommand::Transfer { to, args } => {
-            pay(context, chain, Payment::Transfer(to.checked(chain).await?), args).await
+            pay(
+                context,
+                chain,
+                Payment::Transfer(to.checked(chain).await?),
+                args,
+            )
+            .await
         }
         HiddenCommand::Unshield(args) => pay(context, chain, Payment::Unshield, args).await,
         HiddenCommand::Balance { asset, sign } => {

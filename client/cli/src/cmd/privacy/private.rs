@@ -1,7 +1,9 @@
 //! `wmall private`: records that only a collection's members can read, each with a commitment on the chain.
 
 use wmall_chain_runtime::private::{Act, READERS};
-use wmall_client::{Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey, Regrant};
+use wmall_client::{
+    Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey, Regrant,
+};
 use wmall_proto::{BucketName, FileId};
 
 use crate::cmd::chain::export::load_genesis;
@@ -80,7 +82,9 @@ pub(crate) enum PrivateCommand {
         collection: String,
     },
     /// Write a file that reveals one record, and proves it to anyone who has the genesis.
-    #[command(after_help = "wmall private disclose invoices $ID -O invoice.disclosure --key shop.key")]
+    #[command(
+        after_help = "wmall private disclose invoices $ID -O invoice.disclosure --key shop.key"
+    )]
     Disclose {
         #[command(flatten)]
         record: RecordArgs,
@@ -89,7 +93,9 @@ pub(crate) enum PrivateCommand {
         out: PathBuf,
     },
     /// Verify a disclosure offline.
-    #[command(after_help = "wmall private verify invoice.disclosure --genesis genesis -O invoice.pdf")]
+    #[command(
+        after_help = "wmall private verify invoice.disclosure --genesis genesis -O invoice.pdf"
+    )]
     Verify {
         /// File that `disclose` has written.
         file: PathBuf,
@@ -133,11 +139,18 @@ impl From<PrivateError> for Failure {
 }
 
 fn registration(key: &KeyFile) -> wmall_ledger::Body {
-    Act::Register { key: ReaderKey::of_account(key).id().bytes() }.body()
+    Act::Register {
+        key: ReaderKey::of_account(key).id().bytes(),
+    }
+    .body()
 }
 
 /// Publishes the key's own reader key, if the chain does not have it.
-pub(super) async fn ensure_registered(context: &Context, chain: &ChainClient, key: &KeyFile) -> Outcome {
+pub(super) async fn ensure_registered(
+    context: &Context,
+    chain: &ChainClient,
+    key: &KeyFile,
+) -> Outcome {
     if chain.table_entry(&READERS, &key.account()).await?.is_none() {
         chain.planner(key).run(registration(key)).await?;
         context.confirm("registered this account's reader key");
@@ -168,7 +181,10 @@ impl Session {
     }
 
     async fn step(&self, act: impl FnOnce(String) -> Act) -> Outcome {
-        self.chain.planner(&self.key).run(act(self.collection.clone()).body()).await?;
+        self.chain
+            .planner(&self.key)
+            .run(act(self.collection.clone()).body())
+            .await?;
         Ok(())
     }
 
@@ -180,7 +196,11 @@ impl Session {
             .hint("use a bucket from `wmall bucket create NAME --undelete 0s`"));
         }
         ensure_registered(context, &self.chain, &self.key).await?;
-        self.step(|collection| Act::Create { collection, bucket: bucket.to_string() }).await?;
+        self.step(|collection| Act::Create {
+            collection,
+            bucket: bucket.to_string(),
+        })
+        .await?;
         // The members of an existing collection may run release 0.2.0.
         if (immutable || self.chain.collection(&self.collection).await?.members.len() == 1)
             && self.store.supports_attributes().await?
@@ -195,18 +215,40 @@ impl Session {
         let is_member = why != Regrant::Removed;
         let account = account.checked(&self.chain).await?;
         let mut failed = 0;
-        self.step(|collection| Act::SetMember { collection, account, is_member }).await?;
-        if self.chain.collection(&self.collection).await?.members.contains(&account) != is_member {
-            return Err(Failure::check("stale", "the validators do not show the change of members yet")
-                .hint("run it again; no record was changed"));
+        self.step(|collection| Act::SetMember {
+            collection,
+            account,
+            is_member,
+        })
+        .await?;
+        if self
+            .chain
+            .collection(&self.collection)
+            .await?
+            .members
+            .contains(&account)
+            != is_member
+        {
+            return Err(Failure::check(
+                "stale",
+                "the validators do not show the change of members yet",
+            )
+            .hint("run it again; no record was changed"));
         }
         let report = |id, error| {
             eprintln!("record {}: {error}", Hex(id));
             failed += 1;
         };
         let count = self.records().await?.regrant(why, report).await?;
-        let change = if is_member { "can now" } else { "can no longer" };
-        context.confirm(format!("{} {change} read {count} records", account.address()));
+        let change = if is_member {
+            "can now"
+        } else {
+            "can no longer"
+        };
+        context.confirm(format!(
+            "{} {change} read {count} records",
+            account.address()
+        ));
         if why == Regrant::Added {
             context.confirm("note: a member that runs release 0.2.0 needs --rewrite");
         }
@@ -221,11 +263,17 @@ impl Session {
     }
 
     async fn recover(&self, context: &Context, candidates: &[FileId]) -> Outcome {
-        let missing =
-            self.records().await?.recover(candidates).await.inspect_err(|_| {
+        let missing = self
+            .records()
+            .await?
+            .recover(candidates)
+            .await
+            .inspect_err(|_| {
                 eprintln!("some records may not be recovered or purged yet; run this again")
             })?;
-        missing.iter().for_each(|id| eprintln!("record {} was not found", Hex(*id)));
+        missing
+            .iter()
+            .for_each(|id| eprintln!("record {} was not found", Hex(*id)));
         if !missing.is_empty() {
             return Err(Failure::check("not_found", format!("records that cannot be read: {}", missing.len()))
                 .hint("start all data nodes, use the owner's key, and pass the list of `wmall meta rebuild` as --files"));
@@ -236,16 +284,24 @@ impl Session {
 
     async fn put(&self, context: &Context, content: &[u8]) -> Outcome {
         let records = self.records().await?;
-        let commit =
-            Act::Commit { collection: self.collection.clone(), id: wmall_runtime::random::bytes() }.body();
+        let commit = Act::Commit {
+            collection: self.collection.clone(),
+            id: wmall_runtime::random::bytes(),
+        }
+        .body();
         self.chain.planner(&self.key).plan(commit).await?;
         let id = records.store(content).await?;
         // The file stays even if this fails, because the commitment may still execute.
         let committed = self.step(|collection| Act::Commit { collection, id }).await;
         committed.inspect_err(|_| {
-            eprintln!("record {} is stored; it counts only if `wmall private ls` lists it", Hex(id))
+            eprintln!(
+                "record {} is stored; it counts only if `wmall private ls` lists it",
+                Hex(id)
+            )
         })?;
-        context.format.print(&Stored { id: Hex(id) }, |stored| stored.id.to_string())
+        context
+            .format
+            .print(&Stored { id: Hex(id) }, |stored| stored.id.to_string())
     }
 }
 
@@ -253,8 +309,14 @@ impl Session {
 fn listed_files(list: &Path) -> Outcome<Vec<FileId>> {
     let text = wmall_runtime::text::read_trimmed(list)
         .map_err(|e| Failure::local(format!("cannot read {}", list.display()), &e))?;
-    let parse = |cid: &str| cid.parse().map_err(|why| Failure::usage(format!("{}: {why}", list.display())));
-    text.lines().filter_map(|line| line.split_whitespace().next()).map(parse).collect()
+    let parse = |cid: &str| {
+        cid.parse()
+            .map_err(|why| Failure::usage(format!("{}: {why}", list.display())))
+    };
+    text.lines()
+        .filter_map(|line| line.split_whitespace().next())
+        .map(parse)
+        .collect()
 }
 
 async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
@@ -275,7 +337,9 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
                 one.purged_ms.map_or("-".into(), time),
             ]
         })?;
-        let Some(last) = page.last() else { return listing.end() };
+        let Some(last) = page.last() else {
+            return listing.end();
+        };
         after = Some(last.id);
     }
 }
@@ -283,7 +347,8 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
 fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&Path>) -> Outcome {
     let genesis = load_genesis(context, genesis)?;
     let bytes = read_at_most(file, 2 * MAX_PRIVATE_BYTES)?;
-    let (record, content) = Disclosure::verify(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
+    let (record, content) =
+        Disclosure::verify(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
     out.map_or(Ok(()), |out| write_secret(out, content))?;
     if out == Some(Path::new("-")) {
         return Ok(());
@@ -302,43 +367,82 @@ fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&P
 
 pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
     match command {
-        PrivateCommand::Register(args) if args.shared_account().is_some() => {
-            Err(Failure::usage("a reader key derives from one key file, so a shared account cannot have one")
-                .hint("register an account with a single key"))
-        }
+        PrivateCommand::Register(args) if args.shared_account().is_some() => Err(Failure::usage(
+            "a reader key derives from one key file, so a shared account cannot have one",
+        )
+        .hint("register an account with a single key")),
         PrivateCommand::Register(args) => {
-            execute(context, &context.chain()?, registration(&load(&args.sign.key)?), &args).await
+            execute(
+                context,
+                &context.chain()?,
+                registration(&load(&args.sign.key)?),
+                &args,
+            )
+            .await
         }
-        PrivateCommand::Create { of, bucket, immutable } => {
-            Session::open(context, of).await?.create(context, bucket, immutable).await
+        PrivateCommand::Create {
+            of,
+            bucket,
+            immutable,
+        } => {
+            Session::open(context, of)
+                .await?
+                .create(context, bucket, immutable)
+                .await
         }
-        PrivateCommand::Grant { of, account, revoke, rewrite } => {
+        PrivateCommand::Grant {
+            of,
+            account,
+            revoke,
+            rewrite,
+        } => {
             let why = match (revoke, rewrite) {
                 (true, _) => Regrant::Removed,
                 (_, true) => Regrant::Rewrite,
                 _ => Regrant::Added,
             };
-            Session::open(context, of).await?.grant(context, account, why).await
+            Session::open(context, of)
+                .await?
+                .grant(context, account, why)
+                .await
         }
         PrivateCommand::Put { of, file } => {
             let content = read_at_most(&file, MAX_PRIVATE_BYTES)?;
-            Session::open(context, of).await?.put(context, &content).await
+            Session::open(context, of)
+                .await?
+                .put(context, &content)
+                .await
         }
         PrivateCommand::Get { record, out } => write_secret(
             &out,
-            &Session::open(context, record.of).await?.records().await?.read(&record.id.0).await?,
+            &Session::open(context, record.of)
+                .await?
+                .records()
+                .await?
+                .read(&record.id.0)
+                .await?,
         ),
         PrivateCommand::Disclose { record, out } => {
             write_secret(
                 &out,
-                &Session::open(context, record.of).await?.records().await?.disclose(&record.id.0).await?,
+                &Session::open(context, record.of)
+                    .await?
+                    .records()
+                    .await?
+                    .disclose(&record.id.0)
+                    .await?,
             )?;
-            context.confirm(format!("wrote {}; it contains the record in the clear", out.display()));
+            context.confirm(format!(
+                "wrote {}; it contains the record in the clear",
+                out.display()
+            ));
             Ok(())
         }
         PrivateCommand::Purge(RecordArgs { of, id: Hex(id) }) => {
             let session = Session::open(context, of).await?;
-            session.step(|collection| Act::Purge { collection, id }).await?;
+            session
+                .step(|collection| Act::Purge { collection, id })
+                .await?;
             let deleted = session.records().await?.delete(&id).await;
             deleted.inspect_err(|_| {
                 eprintln!("the record is marked as purged, but its file may remain; run this again")
@@ -349,8 +453,15 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             Ok(())
         }
         PrivateCommand::Recover { of, files } => {
-            let candidates = files.as_deref().map(listed_files).transpose()?.unwrap_or_default();
-            Session::open(context, of).await?.recover(context, &candidates).await
+            let candidates = files
+                .as_deref()
+                .map(listed_files)
+                .transpose()?
+                .unwrap_or_default();
+            Session::open(context, of)
+                .await?
+                .recover(context, &candidates)
+                .await
         }
         PrivateCommand::Ls { collection } => list(context, &context.chain()?, &collection).await,
         PrivateCommand::Verify { file, genesis, out } => {

@@ -11,7 +11,9 @@ use crate::names::grouped;
 use crate::site::Visit;
 
 pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
-    let Overview { bridge, vaults, .. } = visit.query("evm", json!({ "overview": { "at_ms": 0 } })).await?;
+    let Overview { bridge, vaults, .. } = visit
+        .query("evm", json!({ "overview": { "at_ms": 0 } }))
+        .await?;
     let mut blocks = vec![Block::text("The contracts on the EVM chain are unaudited.")];
     match bridge.zip(visit.names.wmall()) {
         None => blocks.push(Block::text("This chain has no bridge to an EVM chain.")),
@@ -24,7 +26,11 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
             let mut facts = vec![
                 (
                     "state",
-                    if is_open { badge("running", "stable") } else { badge(bridge.state(), "warning") },
+                    if is_open {
+                        badge("running", "stable")
+                    } else {
+                        badge(bridge.state(), "warning")
+                    },
                 ),
                 ("evm_chain", Cell::text(bridge.token.evm_chain)),
                 ("token_contract", cells::id(bridge.token.address)),
@@ -34,8 +40,10 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
                     .chain([("locked", bridge.locked())])
                     .map(|(name, units)| (name, visit.names.amount_cell(wmall, units))),
             );
-            blocks
-                .extend([Block::Facts(facts), visit.forms(if is_open { &["send_to_evm"] } else { &[] }, "")]);
+            blocks.extend([
+                Block::Facts(facts),
+                visit.forms(if is_open { &["send_to_evm"] } else { &[] }, ""),
+            ]);
         }
     }
     let rows = vaults.iter().map(|one| {
@@ -50,9 +58,25 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
     });
     let table = Block::table(
         ("vaults", "No gateway pays in a stablecoin."),
-        ["gateway", "evm_chain", "vault", "coin", "coins_per_point", "minimum"],
+        [
+            "gateway",
+            "evm_chain",
+            "vault",
+            "coin",
+            "coins_per_point",
+            "minimum",
+        ],
         rows,
     );
-    let form = visit.forms(if vaults.is_empty() { &[] } else { &["withdraw_stablecoin"] }, "");
-    Ok(start("ERC-20").section("", blocks).section("Stablecoins", [table, form]))
+    let form = visit.forms(
+        if vaults.is_empty() {
+            &[]
+        } else {
+            &["withdraw_stablecoin"]
+        },
+        "",
+    );
+    Ok(start("ERC-20")
+        .section("", blocks)
+        .section("Stablecoins", [table, form]))
 }

@@ -2,7 +2,9 @@
 
 use serde_json::json;
 use wmall_chain_runtime::decode_act;
-use wmall_chain_runtime::gov::{Association, Contender, PROPOSAL_PAGE, Poll, Proposal, Stage, VotingPower};
+use wmall_chain_runtime::gov::{
+    Association, Contender, PROPOSAL_PAGE, Poll, Proposal, Stage, VotingPower,
+};
 use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
@@ -19,14 +21,22 @@ use crate::words;
 
 /// Returns the links to a wallet's forms, if its account is a member.
 fn forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
-    let is_member = visit.viewer.accounts.first().is_some_and(|own| visit.names.members.contains_key(own));
+    let is_member = visit
+        .viewer
+        .accounts
+        .first()
+        .is_some_and(|own| visit.names.members.contains_key(own));
     visit.forms(if is_member { all } else { &[] }, query)
 }
 
 fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     let state = match (one.is_offender, one.is_running) {
         (true, _) => badge("equivocated", "danger"),
-        _ if one.candidate.as_ref().is_some_and(|candidate| candidate.is_retiring) => {
+        _ if one
+            .candidate
+            .as_ref()
+            .is_some_and(|candidate| candidate.is_retiring) =>
+        {
             badge("retiring", "warning")
         }
         (_, Some(true)) => badge("running", "stable"),
@@ -35,9 +45,10 @@ fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     };
     let key = show_key(&one.key);
     [
-        one.candidate.as_ref().map_or(Cell::new(tr!("Not a candidate"), json!(null)), |candidate| {
-            visit.account(&candidate.member)
-        }),
+        one.candidate.as_ref().map_or(
+            Cell::new(tr!("Not a candidate"), json!(null)),
+            |candidate| visit.account(&candidate.member),
+        ),
         Cell::new(short(&key), key).class("id"),
         Cell::new(word(if one.has_seat { "yes" } else { "no" }), one.has_seat),
         state,
@@ -47,15 +58,21 @@ fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
 }
 
 async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
-    let member = visit.viewer.accounts.first().filter(|own| visit.names.members.contains_key(own));
+    let member = visit
+        .viewer
+        .accounts
+        .first()
+        .filter(|own| visit.names.members.contains_key(own));
     let Some((member, asset)) = member.zip(visit.names.wmall()) else {
         return Ok(vec![Block::text(
             "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
         )]);
     };
     let VotingPower { lock, weight } = visit.query("gov", json!({ "power": member })).await?;
-    let mut facts =
-        vec![("your_weight", count(weight)), ("locked", visit.names.amount_cell(asset, lock.locked))];
+    let mut facts = vec![
+        ("your_weight", count(weight)),
+        ("locked", visit.names.amount_cell(asset, lock.locked)),
+    ];
     if lock.unlocking > 0 {
         facts.extend([
             ("unlocking", visit.names.amount_cell(asset, lock.unlocking)),
@@ -69,7 +86,9 @@ async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
 pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
     let all: Association = visit.query("gov", json!("association")).await?;
     let election = match &all.election {
-        None => vec![Block::text("The council has not handed its powers to the association.")],
+        None => vec![Block::text(
+            "The council has not handed its powers to the association.",
+        )],
         Some(election) => vec![
             Block::Facts(vec![
                 ("number", count(election.number.into())),
@@ -77,14 +96,33 @@ pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
                 ("next_election", cells::time(election.next_ms)),
                 ("total_weight", count(all.total_weight)),
             ]),
-            forms(visit, if election.until_ms > now_ms() { &["elect"] } else { &[] }, ""),
+            forms(
+                visit,
+                if election.until_ms > now_ms() {
+                    &["elect"]
+                } else {
+                    &[]
+                },
+                "",
+            ),
             Block::Links(vec![("proof_file", "/association/proof".into())]),
         ],
     };
     let rows = all.contenders.iter().map(|one| contender(visit, one));
-    let table = Block::table(("contenders", ""), ["member", "node", "seat", "state", "votes", "rank"], rows);
-    let candidacy =
-        forms(visit, if all.since_ms.is_some() { &["stand_for_election", "retire"] } else { &[] }, "");
+    let table = Block::table(
+        ("contenders", ""),
+        ["member", "node", "seat", "state", "votes", "rank"],
+        rows,
+    );
+    let candidacy = forms(
+        visit,
+        if all.since_ms.is_some() {
+            &["stand_for_election", "retire"]
+        } else {
+            &[]
+        },
+        "",
+    );
     Ok(start("Association")
         .half("Election", election)
         .half("Your vote", power(visit).await?)
@@ -102,9 +140,14 @@ fn stage(proposal: &Proposal) -> Cell {
 
 pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let all: Association = visit.query("gov", json!("association")).await?;
-    let before = query.optional::<u64>("before")?.unwrap_or(u64::MAX).min(all.proposals + 1);
+    let before = query
+        .optional::<u64>("before")?
+        .unwrap_or(u64::MAX)
+        .min(all.proposals + 1);
     let from = before.saturating_sub(PROPOSAL_PAGE as u64).max(1);
-    let page: Vec<Proposal> = visit.query("gov", json!({ "proposals": { "from": from } })).await?;
+    let page: Vec<Proposal> = visit
+        .query("gov", json!({ "proposals": { "from": from } }))
+        .await?;
     let rows = page.iter().rev().filter(|one| one.id < before).map(|one| {
         let title = cells::words(&one.motion.title).link(format!("/proposals/{}", one.id));
         [
@@ -122,9 +165,18 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
         rows,
     );
     let older = Block::Links(
-        (from > 1).then(|| ("older", format!("/proposals?before={from}"))).into_iter().collect(),
+        (from > 1)
+            .then(|| ("older", format!("/proposals?before={from}")))
+            .into_iter()
+            .collect(),
     );
-    let own = ["propose", "admit_member", "set_status", "list_in_basket", "set_parameter"];
+    let own = [
+        "propose",
+        "admit_member",
+        "set_status",
+        "list_in_basket",
+        "set_parameter",
+    ];
     let own = all.since_ms.map(|_| forms(visit, &own, ""));
     Ok(start("Proposals").section("", own.into_iter().chain([table, older])))
 }
@@ -134,7 +186,11 @@ fn options(poll: &Poll) -> [Block; 2] {
         [
             count(number.into()),
             cells::words(text),
-            if poll.winner == Some(number) { badge("winner", "stable") } else { cells::none() },
+            if poll.winner == Some(number) {
+                badge("winner", "stable")
+            } else {
+                cells::none()
+            },
         ]
     });
     let script = count(poll.script.into()).link(format!("/contracts/{}", poll.script));
@@ -145,31 +201,57 @@ fn options(poll: &Poll) -> [Block; 2] {
 }
 
 pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
-    let page: Vec<Proposal> = visit.query("gov", json!({ "proposals": { "from": id } })).await?;
-    let one =
-        page.into_iter().find(|one| one.id == id).ok_or_else(|| not_found("there is no such proposal"))?;
+    let page: Vec<Proposal> = visit
+        .query("gov", json!({ "proposals": { "from": id } }))
+        .await?;
+    let one = page
+        .into_iter()
+        .find(|one| one.id == id)
+        .ok_or_else(|| not_found("there is no such proposal"))?;
     let polls: Vec<(u64, Poll)> = if visit.has_protocol_4() {
-        visit.query("gov", json!({ "polls": { "from": id } })).await?
+        visit
+            .query("gov", json!({ "polls": { "from": id } }))
+            .await?
     } else {
         Vec::new()
     };
     let poll = polls.iter().find(|(of, _)| *of == id).map(|(_, poll)| poll);
     let (needed, rule) = match one.motion.electorate {
-        _ if poll.is_some() => {
-            ("quorum", "A script counts the ballots. The proposal passes if option 1 wins, with the quorum.")
-        }
-        Electorate::Seats => ("seats_needed", "This is a protocol matter: it needs two thirds of the seats."),
+        _ if poll.is_some() => (
+            "quorum",
+            "A script counts the ballots. The proposal passes if option 1 wins, with the quorum.",
+        ),
+        Electorate::Seats => (
+            "seats_needed",
+            "This is a protocol matter: it needs two thirds of the seats.",
+        ),
         Electorate::Weight => (
             "quorum",
             "This is a community proposal: it needs a majority of the voting weight, and the quorum.",
         ),
     };
-    let failure: Option<u16> = visit.query("gov", json!({ "failure": id })).await.unwrap_or_default();
-    let failure = failure.map(|code| tr!(" It was not executed: {}.", wmall_chain_runtime::explain(code)));
+    let failure: Option<u16> = visit
+        .query("gov", json!({ "failure": id }))
+        .await
+        .unwrap_or_default();
+    let failure = failure.map(|code| {
+        tr!(
+            " It was not executed: {}.",
+            wmall_chain_runtime::explain(code)
+        )
+    });
     let figures = [("yes", one.yes), ("no", one.no)];
-    let figures =
-        poll.map_or(figures, |poll| [("ballots", poll.ballots.into()), ("total_weight", poll.turnout)]);
-    let form = [if poll.is_some() { "cast_ballot" } else { "vote" }];
+    let figures = poll.map_or(figures, |poll| {
+        [
+            ("ballots", poll.ballots.into()),
+            ("total_weight", poll.turnout),
+        ]
+    });
+    let form = [if poll.is_some() {
+        "cast_ballot"
+    } else {
+        "vote"
+    }];
     let head = [
         Block::Figures(
             figures
@@ -185,25 +267,43 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             ("voting_ends", cells::time(one.until_ms)),
             ("due", cells::time(one.due_ms)),
         ]),
-        forms(visit, if one.stage == Stage::Voting { &form } else { &[] }, &format!("?proposal={id}")),
+        forms(
+            visit,
+            if one.stage == Stage::Voting {
+                &form
+            } else {
+                &[]
+            },
+            &format!("?proposal={id}"),
+        ),
         Block::Links(vec![("proof_file", format!("/proposals/{id}/proof"))]),
     ];
     let measures = one.motion.measures.iter().map(|measure| {
         let body = measure.body();
-        let action = decode_act(&body).map(|(_, action)| action).unwrap_or_default();
+        let action = decode_act(&body)
+            .map(|(_, action)| action)
+            .unwrap_or_default();
         [
             cells::words(words::action(&visit.names, &body, None)),
             Cell::new(&action, action.clone()).class("words"),
         ]
     });
-    let measures =
-        Block::table(("measures", "This proposal is plain text."), ["measure", "as_signed"], measures);
-    let page = start(tr!("Proposal {}: {}", id, one.motion.title))
-        .section("", head.into_iter().chain(poll.into_iter().flat_map(options)));
+    let measures = Block::table(
+        ("measures", "This proposal is plain text."),
+        ["measure", "as_signed"],
+        measures,
+    );
+    let page = start(tr!("Proposal {}: {}", id, one.motion.title)).section(
+        "",
+        head.into_iter().chain(poll.into_iter().flat_map(options)),
+    );
     let page = if one.motion.text.is_empty() {
         page
     } else {
-        page.section("Reasons", one.motion.text.lines().map(verbatim).map(Block::Text))
+        page.section(
+            "Reasons",
+            one.motion.text.lines().map(verbatim).map(Block::Text),
+        )
     };
     Ok(page.section("Measures", [measures]))
 }

@@ -15,11 +15,16 @@ use crate::pages::path::ROWS;
 use crate::site::Visit;
 
 fn chart(book: &Book) -> Block {
-    let Some(first) = book.auctions.first() else { return Block::text("No auction has traded yet.") };
+    let Some(first) = book.auctions.first() else {
+        return Block::text("No auction has traded yet.");
+    };
     let scale = 10f64.powi(PRICE_DECIMALS.into());
     let series = vec![(
         word("price"),
-        book.auctions.iter().map(|one| (one.time_ms, one.price as f64 / scale)).collect(),
+        book.auctions
+            .iter()
+            .map(|one| (one.time_ms, one.price as f64 / scale))
+            .collect(),
     )];
     Block::Chart(Plot {
         key: "prices",
@@ -35,19 +40,34 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
         return Ok(Block::text("Sign in to see your orders."));
     };
     let all: Vec<Order> = visit.query("market", json!({ "orders": account })).await?;
-    let rows = all.iter().map(|Order { id, terms, until_ms, .. }| {
-        let order = Cell::new(
-            tr!("{}Order {}", if visit.can_sign { word("Cancel ") } else { "" }, id),
-            id.to_string(),
-        );
-        [
-            if visit.can_sign { order.link(format!("/do/cancel_order?order={id}")) } else { order },
-            Cell::text(name_of(terms.side)),
-            visit.names.amount_cell(terms.asset, terms.units),
-            price_cell(terms.price),
-            cells::time(*until_ms),
-        ]
-    });
+    let rows = all.iter().map(
+        |Order {
+             id,
+             terms,
+             until_ms,
+             ..
+         }| {
+            let order = Cell::new(
+                tr!(
+                    "{}Order {}",
+                    if visit.can_sign { word("Cancel ") } else { "" },
+                    id
+                ),
+                id.to_string(),
+            );
+            [
+                if visit.can_sign {
+                    order.link(format!("/do/cancel_order?order={id}"))
+                } else {
+                    order
+                },
+                Cell::text(name_of(terms.side)),
+                visit.names.amount_cell(terms.asset, terms.units),
+                price_cell(terms.price),
+                cells::time(*until_ms),
+            ]
+        },
+    );
     Ok(Block::table(
         ("orders", "You have no open orders."),
         ["order", "side", "left", "limit", "expires"],
@@ -57,22 +77,41 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
 
 async fn treasury(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let mut facts = Vec::new();
-    for (key, side) in [("treasury_sells_at", Side::Buy), ("treasury_buys_at", Side::Sell)] {
-        let quote: TreasuryQuote =
-            visit.query("market", json!({ "treasury": { "side": side, "at_ms": now_ms() } })).await?;
-        facts.extend(quote.price.filter(|_| quote.left_today > 0).map(|price| (key, price_cell(price))));
+    for (key, side) in [
+        ("treasury_sells_at", Side::Buy),
+        ("treasury_buys_at", Side::Sell),
+    ] {
+        let quote: TreasuryQuote = visit
+            .query(
+                "market",
+                json!({ "treasury": { "side": side, "at_ms": now_ms() } }),
+            )
+            .await?;
+        facts.extend(
+            quote
+                .price
+                .filter(|_| quote.left_today > 0)
+                .map(|price| (key, price_cell(price))),
+        );
     }
     Ok(if facts.is_empty() {
         Vec::new()
     } else {
-        vec![Block::Facts(facts), visit.forms(&["trade_with_treasury"], "")]
+        vec![
+            Block::Facts(facts),
+            visit.forms(&["trade_with_treasury"], ""),
+        ]
     })
 }
 
 /// Without a name, this is the market of WMALL.
 pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Document> {
     let names = &visit.names;
-    let asset = name.map(|name| find(visit, name)).transpose()?.map(|asset| asset.id).or(names.wmall());
+    let asset = name
+        .map(|name| find(visit, name))
+        .transpose()?
+        .map(|asset| asset.id)
+        .or(names.wmall());
     let asset = asset
         .filter(|asset| visit.is_traded(*asset))
         .ok_or_else(|| not_found("there is no market for this asset"))?;
@@ -80,28 +119,45 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     let key = names.key(asset);
     let price = |price: Option<u64>| price.map_or(Cell::new("–", json!(null)), price_cell);
     let figures = vec![
-        ("last_price", price(book.auctions.last().map(|last| last.price))),
+        (
+            "last_price",
+            price(book.auctions.last().map(|last| last.price)),
+        ),
         ("best_bid", price(book.bids.first().map(|best| best.price))),
         ("best_ask", price(book.asks.first().map(|best| best.price))),
     ];
     let levels = |names_of, all: &[Level]| {
-        let rows = all
-            .iter()
-            .take(ROWS)
-            .map(|level| [price_cell(level.price), names.amount_cell(asset, level.units)]);
+        let rows = all.iter().take(ROWS).map(|level| {
+            [
+                price_cell(level.price),
+                names.amount_cell(asset, level.units),
+            ]
+        });
         Block::table(names_of, ["price", "amount"], rows)
     };
     let about = Block::text(
         "Orders trade in periodic auctions, all at one price. The order of arrival does not matter.",
     );
-    let offer = if names.wmall() == Some(asset) { treasury(visit).await? } else { Vec::new() };
-    let head = [Block::Figures(figures), about, visit.forms(&["buy", "sell"], &format!("?asset={key}"))];
+    let offer = if names.wmall() == Some(asset) {
+        treasury(visit).await?
+    } else {
+        Vec::new()
+    };
+    let head = [
+        Block::Figures(figures),
+        about,
+        visit.forms(&["buy", "sell"], &format!("?asset={key}")),
+    ];
     let title = tr!("Market of {}", key);
-    Ok(if names.wmall().is_some() { start(title) } else { Document::new(title) }
-        .live()
-        .section("", head.into_iter().chain(offer))
-        .section("Price", [chart(&book)])
-        .half("Bids", [levels(("bids", "No bids."), &book.bids)])
-        .half("Asks", [levels(("asks", "No asks."), &book.asks)])
-        .section("Your orders", [own_orders(visit).await?]))
+    Ok(if names.wmall().is_some() {
+        start(title)
+    } else {
+        Document::new(title)
+    }
+    .live()
+    .section("", head.into_iter().chain(offer))
+    .section("Price", [chart(&book)])
+    .half("Bids", [levels(("bids", "No bids."), &book.bids)])
+    .half("Asks", [levels(("asks", "No asks."), &book.asks)])
+    .section("Your orders", [own_orders(visit).await?]))
 }

@@ -32,7 +32,14 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
     let listed_ms = equity.listed_ms.unwrap_or(now_ms());
     let released = |month| {
         let at_ms = months_after(listed_ms, month);
-        (at_ms, (Allocation::ALL.iter().map(|one| one.due(listed_ms, at_ms)).sum::<u64>() / ONE_WMALL) as f64)
+        (
+            at_ms,
+            (Allocation::ALL
+                .iter()
+                .map(|one| one.due(listed_ms, at_ms))
+                .sum::<u64>()
+                / ONE_WMALL) as f64,
+        )
     };
     let span_ms = (listed_ms, months_after(listed_ms, MONTHS));
     let series = vec![(word("released"), (0..=MONTHS).map(released).collect())];
@@ -51,27 +58,47 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
         .listed_ms
         .is_none()
         .then(|| Block::text("WMALL is not listed yet. The chart assumes a listing today."));
-    let chart =
-        Block::Chart(Plot { key: "vesting", unit: "WMALL".into(), shape: Shape::Steps, span_ms, series });
+    let chart = Block::Chart(Plot {
+        key: "vesting",
+        unit: "WMALL".into(),
+        shape: Shape::Steps,
+        span_ms,
+        series,
+    });
     unlisted
         .into_iter()
         .chain([
             chart,
-            Block::table(("allocations", ""), ["allocation", "account", "total", "released"], rows),
+            Block::table(
+                ("allocations", ""),
+                ["allocation", "account", "total", "released"],
+                rows,
+            ),
         ])
         .collect()
 }
 
 async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let Some(account) = visit.viewer.accounts.first() else {
-        return Ok(vec![Block::text("Sign in to see your dividends and rewards.")]);
+        return Ok(vec![Block::text(
+            "Sign in to see your dividends and rewards.",
+        )]);
     };
-    let dividends: String =
-        visit.query("equity", json!({ "dividends": { "account": account, "at_ms": now_ms() } })).await?;
-    let earnings: Earnings = visit.query("rewards", json!({ "earnings": account })).await?;
+    let dividends: String = visit
+        .query(
+            "equity",
+            json!({ "dividends": { "account": account, "at_ms": now_ms() } }),
+        )
+        .await?;
+    let earnings: Earnings = visit
+        .query("rewards", json!({ "earnings": account }))
+        .await?;
     Ok(vec![
         Block::Figures(vec![
-            ("your_dividends", point(dividends.parse::<u64>().unwrap_or(0))),
+            (
+                "your_dividends",
+                point(dividends.parse::<u64>().unwrap_or(0)),
+            ),
             ("your_rewards", point(earnings.claimable)),
         ]),
         visit.forms(&["claim_dividends", "claim_rewards"], ""),
@@ -79,7 +106,11 @@ async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
 }
 
 pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
-    let equity = visit.names.equity.as_ref().ok_or_else(|| not_found("the council has not created WMALL"))?;
+    let equity = visit
+        .names
+        .equity
+        .as_ref()
+        .ok_or_else(|| not_found("the council has not created WMALL"))?;
     let wmall = |units| visit.names.amount_cell(equity.asset, units);
     let rewards: rewards::Overview = visit.query("rewards", json!("overview")).await?;
     let supply = vec![
@@ -113,7 +144,13 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         periods,
     );
     Ok(start("WMALL")
-        .section("", [Block::Figures(supply), Block::Links(vec![("proof_file", "/equity/proof".into())])])
+        .section(
+            "",
+            [
+                Block::Figures(supply),
+                Block::Links(vec![("proof_file", "/equity/proof".into())]),
+            ],
+        )
         .section("Your earnings", earnings(visit).await?)
         .half("Income so far", [Block::Facts(income)])
         .half("Treasury", [Block::Facts(treasury)])

@@ -73,10 +73,19 @@ async fn merge_vouchers(
     let is_wallet = |customer: &Vec<u8>| matches!(decode(customer), Ok(Customer::Account(_)));
     let has_wallets = days.values().any(|day| day.customers.keys().any(is_wallet));
     let mut bytes = 0;
-    for _ in 0..if has_wallets { MAX_TRANSACTIONS / 100 } else { 0 } {
-        let page = visit.rpc.activity(Feed::Account(program.merchant.into()), filter, 100).await?;
+    for _ in 0..if has_wallets {
+        MAX_TRANSACTIONS / 100
+    } else {
+        0
+    } {
+        let page = visit
+            .rpc
+            .activity(Feed::Account(program.merchant.into()), filter, 100)
+            .await?;
         for entry in &page.entries {
-            let Some(encoded) = &entry.transaction else { continue };
+            let Some(encoded) = &entry.transaction else {
+                continue;
+            };
             bytes += encoded.0.len();
             let unsigned = decode::<Transaction>(&encoded.0)?.unsigned;
             if let Some(Act::Claim { voucher, .. }) = Act::of(&unsigned.body)
@@ -91,7 +100,11 @@ async fn merge_vouchers(
                 }
             }
         }
-        filter.before = page.next.filter(|_| page.entries.last().is_some_and(|last| last.time_ms >= start));
+        filter.before = page.next.filter(|_| {
+            page.entries
+                .last()
+                .is_some_and(|last| last.time_ms >= start)
+        });
         if filter.before.is_none() || bytes > MAX_CLAIM_BYTES {
             break;
         }
@@ -100,10 +113,17 @@ async fn merge_vouchers(
 }
 
 /// Returns the blocks of three sections: issued and redeemed, outstanding, and members.
-pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> Result<[Vec<Block>; 3]> {
+pub(crate) async fn charts(
+    visit: &Visit<'_>,
+    program: &Program,
+    count: u64,
+) -> Result<[Vec<Block>; 3]> {
     if visit.status.first_indexed.is_none() {
-        return Ok([(); 3]
-            .map(|()| vec![Block::text("No validator keeps a transaction index, so there is no chart.")]));
+        return Ok([(); 3].map(|()| {
+            vec![Block::text(
+                "No validator keeps a transaction index, so there is no chart.",
+            )]
+        }));
     }
     let end = (now_ms().max(visit.status.block_time_ms) / DAY_MS + 1) * DAY_MS;
     let start = end - count * DAY_MS;
@@ -117,16 +137,24 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
     let mut oldest = None;
     let mut cut = None;
     loop {
-        let page = visit.rpc.activity(Feed::Supply(asset.0), filter, 100).await?;
+        let page = visit
+            .rpc
+            .activity(Feed::Supply(asset.0), filter, 100)
+            .await?;
         for entry in page.entries.iter().filter(|entry| entry.time_ms >= start) {
             let receipt: Receipt = decode(&entry.receipt.0)?;
             let day = entry.time_ms - entry.time_ms % DAY_MS;
-            if let Some((change, after)) =
-                entry.changes.first().and_then(|change| Some((change, change.balance?)))
+            if let Some((change, after)) = entry
+                .changes
+                .first()
+                .and_then(|change| Some((change, change.balance?)))
             {
                 // Entries come newest first, so a day's first one has its closing supply.
                 supply.extend(
-                    supply.last().is_none_or(|(last, _)| *last != day).then_some((day, after as f64 / scale)),
+                    supply
+                        .last()
+                        .is_none_or(|(last, _)| *last != day)
+                        .then_some((day, after as f64 / scale)),
                 );
                 oldest = Some(if change.direction == Direction::In {
                     after.saturating_sub(change.units)
@@ -147,36 +175,66 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
         }
     }
     merge_vouchers(visit, program, start, &mut days).await?;
-    let opening = oldest.or(visit.names.assets.get(&asset).map(|asset| asset.supply)).unwrap_or(0);
-    supply.push((cut.map_or(start, |ms| ms - ms % DAY_MS), opening as f64 / scale));
+    let opening = oldest
+        .or(visit.names.assets.get(&asset).map(|asset| asset.supply))
+        .unwrap_or(0);
+    supply.push((
+        cut.map_or(start, |ms| ms - ms % DAY_MS),
+        opening as f64 / scale,
+    ));
     supply.reverse();
     let symbol = visit.names.symbol(asset);
     let chart = |key, unit: &str, shape, series| {
-        let series = Vec::into_iter(series).map(|(name, points)| (word(name), points)).collect();
-        Block::Chart(Plot { key, unit: word(unit).into(), shape, span_ms: (start, end), series })
+        let series = Vec::into_iter(series)
+            .map(|(name, points)| (word(name), points))
+            .collect();
+        Block::Chart(Plot {
+            key,
+            unit: word(unit).into(),
+            shape,
+            span_ms: (start, end),
+            series,
+        })
     };
     let of = |figure: fn(&Day) -> u64| {
-        days.iter().map(|(start, day)| (*start, figure(day) as f64 / scale)).collect()
+        days.iter()
+            .map(|(start, day)| (*start, figure(day) as f64 / scale))
+            .collect()
     };
     let (active, returning) = members(&days)
         .into_iter()
         .map(|(day, active, back)| ((day, active as f64), (day, back as f64)))
         .unzip();
     let cut = cut.map(|ms| {
-        Block::Notice(tr!("The charts cover only the latest {} transactions, since {}.", read, show_time(ms)))
+        Block::Notice(tr!(
+            "The charts cover only the latest {} transactions, since {}.",
+            read,
+            show_time(ms)
+        ))
     });
     let points = chart(
         "points_by_day",
         &symbol,
         Shape::Days,
-        vec![("issued", of(|day| day.issued)), ("redeemed", of(|day| day.redeemed))],
+        vec![
+            ("issued", of(|day| day.issued)),
+            ("redeemed", of(|day| day.redeemed)),
+        ],
     );
     Ok([
-        [points, Block::text("Redeemed points include those sold for POINT or taken back by a refund.")]
-            .into_iter()
-            .chain(cut)
-            .collect(),
-        vec![chart("supply_by_day", &symbol, Shape::Steps, vec![("outstanding", supply)])],
+        [
+            points,
+            Block::text("Redeemed points include those sold for POINT or taken back by a refund."),
+        ]
+        .into_iter()
+        .chain(cut)
+        .collect(),
+        vec![chart(
+            "supply_by_day",
+            &symbol,
+            Shape::Steps,
+            vec![("outstanding", supply)],
+        )],
         vec![
             chart(
                 "members_by_day",
@@ -184,7 +242,14 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
                 Shape::Days,
                 vec![
                     ("active", active),
-                    (if is_chinese() { "returning customers" } else { "returning" }, returning),
+                    (
+                        if is_chinese() {
+                            "returning customers"
+                        } else {
+                            "returning"
+                        },
+                        returning,
+                    ),
                 ],
             ),
             Block::text(
@@ -201,10 +266,16 @@ mod tests {
     #[test]
     fn a_member_returns_with_a_second_entry() {
         let day = |entries: &[(u8, u32)]| Day {
-            customers: entries.iter().map(|(id, count)| (vec![*id], *count)).collect(),
+            customers: entries
+                .iter()
+                .map(|(id, count)| (vec![*id], *count))
+                .collect(),
             ..Day::default()
         };
-        let days = BTreeMap::from([(1, day(&[(1, 1), (2, 2)])), (2, day(&[(1, 1), (2, 1), (3, 1)]))]);
+        let days = BTreeMap::from([
+            (1, day(&[(1, 1), (2, 2)])),
+            (2, day(&[(1, 1), (2, 1), (3, 1)])),
+        ]);
         assert_eq!(members(&days), [(1, 2, 1), (2, 3, 2)]);
     }
 }

@@ -32,8 +32,12 @@ fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
 
 fn start(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Document {
     let name = visit.names.who(merchant);
-    Document::new(if title.is_empty() { verbatim(&name) } else { tr!("{0} of {1}", title, name) })
-        .tabs(tabs(visit, merchant))
+    Document::new(if title.is_empty() {
+        verbatim(&name)
+    } else {
+        tr!("{0} of {1}", title, name)
+    })
+    .tabs(tabs(visit, merchant))
 }
 
 /// Returns the links to a wallet's forms for this merchant. The explorer has none.
@@ -41,7 +45,11 @@ fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block
     visit.forms(all, &format!("?merchant={}", merchant.address()))
 }
 
-pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(crate) async fn overview(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let program = program(visit, &merchant)?;
     let days = query.optional("days")?.unwrap_or(30);
     if !(1..=366).contains(&days) {
@@ -49,8 +57,13 @@ pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
     }
     let market = Market::of(visit, &program).await?;
     let names = &visit.names;
-    let supply =
-        names.amount_cell(program.asset, names.assets.get(&program.asset).map_or(0, |asset| asset.supply));
+    let supply = names.amount_cell(
+        program.asset,
+        names
+            .assets
+            .get(&program.asset)
+            .map_or(0, |asset| asset.supply),
+    );
     let figures = vec![
         ("outstanding", supply),
         ("rate", market.price()),
@@ -73,11 +86,13 @@ pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
         ],
     );
     let others = visit.merchants().filter(|other| **other != merchant);
-    let others = Vec::from_iter(
-        others.map(|other| [names.account_cell(other).link(format!("/merchants/{}", other.address()))]),
-    );
-    let others =
-        (!others.is_empty()).then(|| Block::table(("other_merchants", ""), ["also_on_the_staff_of"], others));
+    let others = Vec::from_iter(others.map(|other| {
+        [names
+            .account_cell(other)
+            .link(format!("/merchants/{}", other.address()))]
+    }));
+    let others = (!others.is_empty())
+        .then(|| Block::table(("other_merchants", ""), ["also_on_the_staff_of"], others));
     let [points, outstanding, members] = charts(visit, &program, days).await?;
     let path = format!("/merchants/{}", merchant.address());
     let spans = [("7_days", 7), ("30_days", 30), ("90_days", 90)]
@@ -94,7 +109,9 @@ pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
         )
         .section(
             "Points issued and redeemed",
-            points.into_iter().chain([Block::Links(spans.into_iter().chain([proof]).collect())]),
+            points
+                .into_iter()
+                .chain([Block::Links(spans.into_iter().chain([proof]).collect())]),
         )
         .half("Points outstanding", outstanding)
         .half("Customers", members))
@@ -111,7 +128,11 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
                 cells::point(units)
             }
         };
-        let used = if staff.day == now_ms() / DAY_MS { staff.used } else { 0 };
+        let used = if staff.day == now_ms() / DAY_MS {
+            staff.used
+        } else {
+            0
+        };
         [
             Cell::text(staff.account.address()).class("words"),
             Cell::text(name_of(staff.right)),
@@ -125,7 +146,15 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
         rows,
     );
     let is_own = visit.viewer.accounts.first() == Some(&merchant);
-    let actions = forms(visit, &merchant, if is_own { &["add_staff", "remove_staff"] } else { &[] });
+    let actions = forms(
+        visit,
+        &merchant,
+        if is_own {
+            &["add_staff", "remove_staff"]
+        } else {
+            &[]
+        },
+    );
     Ok(start(visit, &merchant, word("Staff")).section("", [table, actions]))
 }
 
@@ -139,7 +168,8 @@ fn state(statement: &Statement) -> Cell {
 
 /// Returns the table of a period's movements, between its opening and closing balance.
 fn lines(period: &Period) -> Block {
-    let total = |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
+    let total =
+        |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
     let lines = period.lines.iter().map(|line| {
         [
             Cell::text(sentence(&name_of(line.kind)).trim_end_matches(['.', '。'])),
@@ -147,59 +177,113 @@ fn lines(period: &Period) -> Block {
             cells::point(line.signed()),
         ]
     });
-    let end =
-        [total("Closing balance", period.closing.into()), total("Net of trades and fees", period.net())];
+    let end = [
+        total("Closing balance", period.closing.into()),
+        total("Net of trades and fees", period.net()),
+    ];
     Block::table(
         ("lines", ""),
         ["item", "count", "amount"],
-        [total("Opening balance", period.opening.into())].into_iter().chain(lines).chain(end),
+        [total("Opening balance", period.opening.into())]
+            .into_iter()
+            .chain(lines)
+            .chain(end),
     )
 }
 
-pub(crate) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(crate) async fn statements(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let program = program(visit, &merchant)?;
     let page = start(visit, &merchant, word("Statements"));
-    let deposit: Option<Deposit> = visit.query("settlement", json!({ "deposit": merchant })).await?;
+    let deposit: Option<Deposit> = visit
+        .query("settlement", json!({ "deposit": merchant }))
+        .await?;
     let Some(Deposit { mut open, .. }) = deposit else {
-        return Ok(page.section("", [Block::text("The merchant has not paid its deposit yet.")]));
+        return Ok(page.section(
+            "",
+            [Block::text("The merchant has not paid its deposit yet.")],
+        ));
     };
-    open.lines.extend(visit.query::<Vec<Line>>("settlement", json!({ "sales": merchant })).await?);
-    let before = query.optional::<u32>("before")?.unwrap_or(u32::MAX).min(open.number);
+    open.lines.extend(
+        visit
+            .query::<Vec<Line>>("settlement", json!({ "sales": merchant }))
+            .await?,
+    );
+    let before = query
+        .optional::<u32>("before")?
+        .unwrap_or(u32::MAX)
+        .min(open.number);
     let first = before.saturating_sub(ROWS as u32).max(1);
     let path = format!("/merchants/{}/statements", merchant.address());
-    let closed: Vec<Statement> =
-        visit.query("settlement", json!({ "statements": { "merchant": merchant, "from": first } })).await?;
-    let rows = closed.iter().filter(|statement| statement.period.number < before).rev().map(|statement| {
-        let Period { number, from_ms, until_ms, .. } = statement.period;
-        let link = Cell::new(tr!("Statement {}", number), number).link(format!("{path}/{number}"));
-        [
-            link,
-            cells::time(from_ms),
-            cells::time(until_ms),
-            state(statement),
-            cells::point(statement.period.net()),
-        ]
-    });
+    let closed: Vec<Statement> = visit
+        .query(
+            "settlement",
+            json!({ "statements": { "merchant": merchant, "from": first } }),
+        )
+        .await?;
+    let rows = closed
+        .iter()
+        .filter(|statement| statement.period.number < before)
+        .rev()
+        .map(|statement| {
+            let Period {
+                number,
+                from_ms,
+                until_ms,
+                ..
+            } = statement.period;
+            let link =
+                Cell::new(tr!("Statement {}", number), number).link(format!("{path}/{number}"));
+            [
+                link,
+                cells::time(from_ms),
+                cells::time(until_ms),
+                state(statement),
+                cells::point(statement.period.net()),
+            ]
+        });
     let table = Block::table(
         ("statements", "No statement is closed yet."),
         ["period", "from", "until", "state", "net"],
         rows,
     );
-    let older =
-        Block::Links((first > 1).then(|| ("older", format!("{path}?before={first}"))).into_iter().collect());
-    let points =
-        movements(visit, &merchant, json!({ "liability": { "merchant": merchant, "at_ms": now_ms() } }))
-            .await;
-    let facts =
-        Block::Facts(vec![("opened", cells::time(open.from_ms)), ("closes", cells::time(open.until_ms))]);
-    let proof = Block::Links(vec![("proof_file", format!("/assets/{}/proof", program.asset))]);
+    let older = Block::Links(
+        (first > 1)
+            .then(|| ("older", format!("{path}?before={first}")))
+            .into_iter()
+            .collect(),
+    );
+    let points = movements(
+        visit,
+        &merchant,
+        json!({ "liability": { "merchant": merchant, "at_ms": now_ms() } }),
+    )
+    .await;
+    let facts = Block::Facts(vec![
+        ("opened", cells::time(open.from_ms)),
+        ("closes", cells::time(open.until_ms)),
+    ]);
+    let proof = Block::Links(vec![(
+        "proof_file",
+        format!("/assets/{}/proof", program.asset),
+    )]);
     Ok(page
-        .section(&tr!("Open statement {}", open.number), [facts, lines(&open), points, proof])
+        .section(
+            &tr!("Open statement {}", open.number),
+            [facts, lines(&open), points, proof],
+        )
         .section("Closed statements", [table, older]))
 }
 
 /// Returns a closed statement. The council and arbiters see it while it waits for a ruling.
-pub(crate) async fn closed(visit: &Visit<'_>, merchant: AccountId, period: u32) -> Result<Statement> {
+pub(crate) async fn closed(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    period: u32,
+) -> Result<Statement> {
     let found = if visit.viewer.may_see(Audience::Account(merchant)) {
         visit
             .query::<Vec<Statement>>(
@@ -211,15 +295,20 @@ pub(crate) async fn closed(visit: &Visit<'_>, merchant: AccountId, period: u32) 
         visit.require(Audience::Governance)?;
         visit.query("settlement", json!("disputes")).await?
     };
-    let found =
-        found.into_iter().find(|found| (found.period.merchant, found.period.number) == (merchant, period));
+    let found = found
+        .into_iter()
+        .find(|found| (found.period.merchant, found.period.number) == (merchant, period));
     if found.is_none() {
         visit.require(Audience::Account(merchant))?;
     }
     found.ok_or_else(|| not_found("this statement is not closed"))
 }
 
-pub(crate) async fn statement(visit: &Visit<'_>, merchant: AccountId, period: u32) -> Result<Document> {
+pub(crate) async fn statement(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    period: u32,
+) -> Result<Document> {
     let statement = closed(visit, merchant, period).await?;
     let points = movements(
         visit,
@@ -235,39 +324,74 @@ pub(crate) async fn statement(visit: &Visit<'_>, merchant: AccountId, period: u3
         ("until", cells::time(statement.period.until_ms)),
         statement
             .paid
-            .map_or(("due", cells::time(statement.pay_at_ms)), |paid| ("paid_out", cells::point(paid))),
+            .map_or(("due", cells::time(statement.pay_at_ms)), |paid| {
+                ("paid_out", cells::point(paid))
+            }),
         ("hash", cells::id(wmall_chain_api::Hex(statement.hash))),
     ];
-    facts.extend(statement.dispute.as_ref().map(|reason| ("dispute", cells::words(reason))));
+    facts.extend(
+        statement
+            .dispute
+            .as_ref()
+            .map(|reason| ("dispute", cells::words(reason))),
+    );
     facts.extend(statement.ruling.iter().flat_map(|ruling| {
-        [("ruling", cells::words(&ruling.reason)), ("refund", cells::point(ruling.refund))]
+        [
+            ("ruling", cells::words(&ruling.reason)),
+            ("refund", cells::point(ruling.refund)),
+        ]
     }));
-    let mut links = vec![("proof_file", format!("/merchants/{address}/statements/{period}/proof"))];
+    let mut links = vec![(
+        "proof_file",
+        format!("/merchants/{address}/statements/{period}/proof"),
+    )];
     let form = if statement.dispute.is_some() {
         visit.viewer.governs.then_some("rule")
     } else {
         is_own.then_some("dispute")
     };
     let form = form.filter(|_| visit.can_sign && statement.paid.is_none());
-    links.extend(form.map(|name| (name, format!("/do/{name}?merchant={address}&period={period}"))));
-    Ok(Document::new(tr!("Statement {} of {}", period, visit.names.who(&merchant)))
-        .tabs(if is_own { tabs(visit, &merchant) } else { Vec::new() })
-        .section("", [Block::Facts(facts), Block::Links(links)])
-        .section("Movements of the deposit", [lines(&statement.period)])
-        .section("Movements of the points", [points]))
+    links.extend(form.map(|name| {
+        (
+            name,
+            format!("/do/{name}?merchant={address}&period={period}"),
+        )
+    }));
+    Ok(Document::new(tr!(
+        "Statement {} of {}",
+        period,
+        visit.names.who(&merchant)
+    ))
+    .tabs(if is_own {
+        tabs(visit, &merchant)
+    } else {
+        Vec::new()
+    })
+    .section("", [Block::Facts(facts), Block::Links(links)])
+    .section("Movements of the deposit", [lines(&statement.period)])
+    .section("Movements of the points", [points]))
 }
 
 /// Returns a statement's movements of points. Arbiters, and chains before protocol 4, get an empty table.
 async fn movements(visit: &Visit<'_>, merchant: &AccountId, query: serde_json::Value) -> Block {
     let owed: Option<Liability> = visit.query("settlement", query).await.unwrap_or_default();
-    let rows =
-        owed.filter(|_| visit.viewer.may_see(Audience::Account(*merchant))).into_iter().flat_map(|owed| {
+    let rows = owed
+        .filter(|_| visit.viewer.may_see(Audience::Account(*merchant)))
+        .into_iter()
+        .flat_map(|owed| {
             let points = owed.movements().map(|(item, units)| {
-                [Cell::text(word(item)), Cell::text(visit.names.points(merchant, units))]
+                [
+                    Cell::text(word(item)),
+                    Cell::text(visit.names.points(merchant, units)),
+                ]
             });
             let values = [("liability", owed.value), ("required cover", owed.cover)]
                 .map(|(item, units)| [Cell::text(word(item)), cells::point(units)]);
             points.into_iter().chain(values)
         });
-    Block::table(("movements", "No movements of points are shown."), ["points", "amount"], rows)
+    Block::table(
+        ("movements", "No movements of points are shown."),
+        ["points", "amount"],
+        rows,
+    )
 }

@@ -14,16 +14,39 @@ use crate::language::tr;
 use crate::pages::path::ROWS;
 use crate::site::Visit;
 
-pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn overview(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let page = console(visit, &merchant, "Shop")?;
     // These actions are for the sender's own shop, so staff must not get them.
     let own = |all: &[&'static str]| {
-        forms(visit, &merchant, if visit.viewer.accounts.first() == Some(&merchant) { all } else { &[] })
+        forms(
+            visit,
+            &merchant,
+            if visit.viewer.accounts.first() == Some(&merchant) {
+                all
+            } else {
+                &[]
+            },
+        )
     };
-    let Some(Shop { is_open, stake, terms, ratings, .. }) = visit.mall(Query::Shop(merchant)).await? else {
-        return Ok(
-            page.section("", [Block::text("The merchant has not opened a shop."), own(&["open_shop"])])
-        );
+    let Some(Shop {
+        is_open,
+        stake,
+        terms,
+        ratings,
+        ..
+    }) = visit.mall(Query::Shop(merchant)).await?
+    else {
+        return Ok(page.section(
+            "",
+            [
+                Block::text("The merchant has not opened a shop."),
+                own(&["open_shop"]),
+            ],
+        ));
     };
     let required = visit.site.chain.parameter(&STAKE).await?;
     let state = match is_open {
@@ -33,12 +56,20 @@ pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
     };
     let mut facts = vec![
         ("storefront", frame::shop(visit, &merchant)),
-        ("referral_commission", Cell::text(crate::words::percent(terms.referral_bps.into()))),
-        ("earned_per_point", Cell::text(visit.names.points(&merchant, terms.earn))),
+        (
+            "referral_commission",
+            Cell::text(crate::words::percent(terms.referral_bps.into())),
+        ),
+        (
+            "earned_per_point",
+            Cell::text(visit.names.points(&merchant, terms.earn)),
+        ),
         ("address_bucket", words(&terms.address_bucket)),
     ];
     if visit.has_protocol_4() {
-        facts.push(frame::credit(visit.mall(Query::ShopRating(merchant)).await?));
+        facts.push(frame::credit(
+            visit.mall(Query::ShopRating(merchant)).await?,
+        ));
         facts.push((
             "monthly_statements",
             cells::link(
@@ -48,51 +79,124 @@ pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
         ));
     }
     let head = [
-        Block::Figures(vec![("state", state), ("stake", point(stake)), ("rating", rating(ratings))]),
+        Block::Figures(vec![
+            ("state", state),
+            ("stake", point(stake)),
+            ("rating", rating(ratings)),
+        ]),
         Block::Facts(facts),
-        own(if is_open { &["change_terms", "close_shop"] } else { &["open_shop", "withdraw_stake"] }),
+        own(if is_open {
+            &["change_terms", "close_shop"]
+        } else {
+            &["open_shop", "withdraw_stake"]
+        }),
     ];
-    let open =
-        list(visit, Query::Orders { merchant, only_open: true, before: None }, &shop_path(&merchant), query)
-            .await?;
+    let open = list(
+        visit,
+        Query::Orders {
+            merchant,
+            only_open: true,
+            before: None,
+        },
+        &shop_path(&merchant),
+        query,
+    )
+    .await?;
     Ok(page.live().section("", head).section("Open orders", open))
 }
 
-pub(super) async fn orders(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
-    let (page, path) = (console(visit, &merchant, "Orders")?, format!("{}/orders", shop_path(&merchant)));
+pub(super) async fn orders(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
+    let (page, path) = (
+        console(visit, &merchant, "Orders")?,
+        format!("{}/orders", shop_path(&merchant)),
+    );
     Ok(page.live().section(
         "",
-        list(visit, Query::Orders { merchant, only_open: false, before: None }, &path, query).await?,
+        list(
+            visit,
+            Query::Orders {
+                merchant,
+                only_open: false,
+                before: None,
+            },
+            &path,
+            query,
+        )
+        .await?,
     ))
 }
 
-pub(super) async fn catalogue(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
-    let (page, from) = (console(visit, &merchant, "Catalogue")?, query.optional("from")?.unwrap_or(0));
-    let all: Vec<Offer> = visit.mall(Query::Catalogue { merchant, from, at_ms: now_ms() }).await?;
-    let rows = all.iter().take(ROWS).flat_map(|Offer { product, variants, .. }| {
-        variants.iter().map(|variant| {
-            let stock = variant.stock.unwrap_or_default();
-            let [available, reserved, sold] = [stock.available, stock.reserved, stock.sold].map(count);
-            let (code, name) =
-                (words(&product.details.code), frame::product(product.id, &product.details.name));
-            [
-                words(&variant.sku),
-                code,
-                name,
-                words(&variant.name),
-                point(variant.price),
-                available,
-                reserved,
-                sold,
-            ]
+pub(super) async fn catalogue(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
+    let (page, from) = (
+        console(visit, &merchant, "Catalogue")?,
+        query.optional("from")?.unwrap_or(0),
+    );
+    let all: Vec<Offer> = visit
+        .mall(Query::Catalogue {
+            merchant,
+            from,
+            at_ms: now_ms(),
         })
+        .await?;
+    let rows = all.iter().take(ROWS).flat_map(
+        |Offer {
+             product, variants, ..
+         }| {
+            variants.iter().map(|variant| {
+                let stock = variant.stock.unwrap_or_default();
+                let [available, reserved, sold] =
+                    [stock.available, stock.reserved, stock.sold].map(count);
+                let (code, name) = (
+                    words(&product.details.code),
+                    frame::product(product.id, &product.details.name),
+                );
+                [
+                    words(&variant.sku),
+                    code,
+                    name,
+                    words(&variant.name),
+                    point(variant.price),
+                    available,
+                    reserved,
+                    sold,
+                ]
+            })
+        },
+    );
+    let columns = [
+        "sku",
+        "product",
+        "name",
+        "variant",
+        "price",
+        "available",
+        "reserved",
+        "sold",
+    ];
+    let more = all.get(ROWS).map(|next| {
+        (
+            "more",
+            format!(
+                "{}/catalogue?from={}",
+                shop_path(&merchant),
+                next.product.id
+            ),
+        )
     });
-    let columns = ["sku", "product", "name", "variant", "price", "available", "reserved", "sold"];
-    let more = all
-        .get(ROWS)
-        .map(|next| ("more", format!("{}/catalogue?from={}", shop_path(&merchant), next.product.id)));
     let blocks = [
-        forms(visit, &merchant, &["list_product", "upload_catalogue", "change_stock", "delist"]),
+        forms(
+            visit,
+            &merchant,
+            &["list_product", "upload_catalogue", "change_stock", "delist"],
+        ),
         Block::table(("variants", "Nothing is listed here."), columns, rows),
         Block::Links(more.into_iter().collect()),
     ];
@@ -105,21 +209,32 @@ fn bids(
     all: &[Auction],
     only: Option<AccountId>,
 ) -> Block {
-    let wmall =
-        |units| visit.names.wmall().map_or_else(cells::none, |asset| visit.names.amount_cell(asset, units));
+    let wmall = |units| {
+        visit
+            .names
+            .wmall()
+            .map_or_else(cells::none, |asset| visit.names.amount_cell(asset, units))
+    };
     let rows = all.iter().flat_map(|auction| {
-        let shown =
-            auction.bids.iter().enumerate().filter(|(_, bid)| only.is_none_or(|only| only == bid.merchant));
+        let shown = auction
+            .bids
+            .iter()
+            .enumerate()
+            .filter(|(_, bid)| only.is_none_or(|only| only == bid.merchant));
         shown.map(|(place, bid)| {
             let (state, price) = match auction.is_decided {
                 true => (badge("running", "stable"), wmall(bid.price)),
-                false if place < auction.places.into() => (badge("leading", "stable"), cells::none()),
+                false if place < auction.places.into() => {
+                    (badge("leading", "stable"), cells::none())
+                }
                 false => (badge("outbid", "danger"), cells::none()),
             };
             let (target, bidder) = (
                 words(match &auction.target {
                     Target::Keyword(text) => tr!("The keyword {}", format!("{text:?}")),
-                    other => sentence(&other.to_string()).trim_end_matches(['.', '。']).into(),
+                    other => sentence(&other.to_string())
+                        .trim_end_matches(['.', '。'])
+                        .into(),
                 }),
                 visit.names.who(&bid.merchant),
             );
@@ -133,21 +248,37 @@ fn bids(
             ]
         })
     });
-    Block::table(names, ["target", "starts", "bidder", "bid", "price", "state"], rows)
+    Block::table(
+        names,
+        ["target", "starts", "bidder", "bid", "price", "state"],
+        rows,
+    )
 }
 
-pub(super) async fn ads(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn ads(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let (page, target) = (
         console(visit, &merchant, "Advertising")?,
-        query.optional("keyword")?.map_or(Target::Banner, Target::Keyword),
+        query
+            .optional("keyword")?
+            .map_or(Target::Banner, Target::Keyword),
     );
-    let (own, all): (Vec<_>, Vec<_>) =
-        (visit.mall(Query::Bids(merchant)).await?, visit.mall(Query::Auctions(target)).await?);
+    let (own, all): (Vec<_>, Vec<_>) = (
+        visit.mall(Query::Bids(merchant)).await?,
+        visit.mall(Query::Auctions(target)).await?,
+    );
     let about = Block::text(
         "Banners and keywords are auctioned one period ahead. Each winner pays the next-highest bid.",
     );
     let keyword = Field::new("text", "keyword", "Keyword, or none for the banners").optional();
-    let filter = query.filter(format!("{}/ads", shop_path(&merchant)), [keyword], "Show bids");
+    let filter = query.filter(
+        format!("{}/ads", shop_path(&merchant)),
+        [keyword],
+        "Show bids",
+    );
     Ok(page
         .section(
             "Your bids",
@@ -157,5 +288,11 @@ pub(super) async fn ads(visit: &Visit<'_>, merchant: AccountId, query: &Params) 
                 bids(visit, ("bids", "You have no bids."), &own, Some(merchant)),
             ],
         )
-        .section("All bids", [filter, bids(visit, ("all_bids", "There are no bids."), &all, None)]))
+        .section(
+            "All bids",
+            [
+                filter,
+                bids(visit, ("all_bids", "There are no bids."), &all, None),
+            ],
+        ))
 }

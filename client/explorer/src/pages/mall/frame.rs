@@ -14,17 +14,38 @@ use crate::site::Visit;
 /// Starts a page for buyers.
 pub(crate) fn start(visit: &Visit<'_>, title: impl Into<String>) -> Document {
     let is_merchant = |account: &&AccountId| {
-        visit.names.members.get(account).is_some_and(|member| member.roles.contains(&Role::Merchant))
+        visit
+            .names
+            .members
+            .get(account)
+            .is_some_and(|member| member.roles.contains(&Role::Merchant))
     };
     let tabs = [
         Some(("Storefront", "/mall".into())),
-        visit.can_sign.then(|| ("Cart and wish list", "/cart".into())),
-        visit.viewer.accounts.first().map(|_| ("Your orders", "/orders".into())),
-        visit.viewer.accounts.iter().find(is_merchant).map(|merchant| ("Your shop", shop_path(merchant))),
+        visit
+            .can_sign
+            .then(|| ("Cart and wish list", "/cart".into())),
+        visit
+            .viewer
+            .accounts
+            .first()
+            .map(|_| ("Your orders", "/orders".into())),
+        visit
+            .viewer
+            .accounts
+            .iter()
+            .find(is_merchant)
+            .map(|merchant| ("Your shop", shop_path(merchant))),
         (visit.can_sign && visit.has_protocol_4()).then(|| ("Messages", "/messages".into())),
-        visit.has_protocol_4().then(|| ("Invitations and rewards", "/rewards".into())),
-        (visit.has_protocol_4() && member(visit).is_some()).then(|| ("Data providers", "/providers".into())),
-        visit.viewer.may_see(Audience::Governance).then(|| ("Disputes", "/orders/disputed".into())),
+        visit
+            .has_protocol_4()
+            .then(|| ("Invitations and rewards", "/rewards".into())),
+        (visit.has_protocol_4() && member(visit).is_some())
+            .then(|| ("Data providers", "/providers".into())),
+        visit
+            .viewer
+            .may_see(Audience::Governance)
+            .then(|| ("Disputes", "/orders/disputed".into())),
     ];
     Document::new(title).tabs(tabs.into_iter().flatten().collect())
 }
@@ -54,13 +75,20 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
         .into_iter()
         .chain(newer.into_iter().filter(|_| visit.has_protocol_4()))
         .map(|(label, path)| (label, format!("{}{path}", shop_path(merchant))));
-    Ok(Document::new(tr!("{0} of {1}", crate::language::word(title), visit.names.who(merchant)))
-        .tabs(tabs.collect()))
+    Ok(Document::new(tr!(
+        "{0} of {1}",
+        crate::language::word(title),
+        visit.names.who(merchant)
+    ))
+    .tabs(tabs.collect()))
 }
 
 /// A merchant, linked to its products.
 pub(super) fn shop(visit: &Visit<'_>, merchant: &AccountId) -> Cell {
-    visit.names.account_cell(merchant).link(format!("/mall?shop={}", merchant.address()))
+    visit
+        .names
+        .account_cell(merchant)
+        .link(format!("/mall?shop={}", merchant.address()))
 }
 
 pub(crate) fn product(id: u32, text: &str) -> Cell {
@@ -70,14 +98,23 @@ pub(crate) fn product(id: u32, text: &str) -> Cell {
 pub(super) fn rating(ratings: Ratings) -> Cell {
     let text = match ratings.count {
         0 => tr!("No ratings"),
-        count => tr!("{} of 5 stars ({})", format!("{:.1}", ratings.stars as f64 / count as f64), count),
+        count => tr!(
+            "{} of 5 stars ({})",
+            format!("{:.1}", ratings.stars as f64 / count as f64),
+            count
+        ),
     };
     Cell::new(text, json!(ratings))
 }
 
 /// Returns the first member that the caller is, or works for.
 pub(super) fn member(visit: &Visit<'_>) -> Option<AccountId> {
-    visit.viewer.accounts.iter().copied().find(|account| visit.names.members.contains_key(account))
+    visit
+        .viewer
+        .accounts
+        .iter()
+        .copied()
+        .find(|account| visit.names.members.contains_key(account))
 }
 
 pub(super) fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
@@ -86,11 +123,23 @@ pub(super) fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str
 
 pub(super) fn credit(rating: CreditRating) -> (&'static str, Cell) {
     let CreditRating { score, conduct, .. } = rating;
-    let text =
-        tr!("{} of 100 (good orders: {}, lost disputes: {})", score, conduct.closed, conduct.lost_disputes);
+    let text = tr!(
+        "{} of 100 (good orders: {}, lost disputes: {})",
+        score,
+        conduct.closed,
+        conduct.lost_disputes
+    );
     ("credit_rating", Cell::new(text, json!(rating)))
 }
 
 pub(super) fn location(name: &str) -> Cell {
-    Cell::new(if name.is_empty() { tr!("Main stock") } else { name.into() }, name).class("words")
+    Cell::new(
+        if name.is_empty() {
+            tr!("Main stock")
+        } else {
+            name.into()
+        },
+        name,
+    )
+    .class("words")
 }

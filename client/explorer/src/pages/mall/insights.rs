@@ -16,9 +16,12 @@ use crate::pages::path::paged;
 use crate::site::Visit;
 
 fn blocks<T>(found: Recent<T>, show: impl FnOnce(T) -> Result<Vec<Block>>) -> Result<Vec<Block>> {
-    let notice = found
-        .cut_ms
-        .map(|at_ms| Block::Notice(tr!("The activity before {} UTC is left out.", show_time(at_ms))));
+    let notice = found.cut_ms.map(|at_ms| {
+        Block::Notice(tr!(
+            "The activity before {} UTC is left out.",
+            show_time(at_ms)
+        ))
+    });
     Ok(notice.into_iter().chain(show(found.result)?).collect())
 }
 
@@ -26,7 +29,12 @@ fn percent(value: u64) -> Cell {
     Cell::new(format!("{value}%"), value).class("number")
 }
 
-async fn segments(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Params) -> Result<Vec<Block>> {
+async fn segments(
+    visit: &Visit<'_>,
+    of: Insights<'_>,
+    path: &str,
+    query: &Params,
+) -> Result<Vec<Block>> {
     blocks(of.purchases().await?, |purchases| {
         let mut scores = wmall_data::scores(&purchases, now_ms());
         let totals = wmall_data::segments(&scores).into_iter().map(|one| {
@@ -41,7 +49,11 @@ async fn segments(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Param
         scores.retain(|one| ["", &format!("{:?}", one.segment)].contains(&query.text("segment")));
         let (shown, links) = paged(scores.iter(), path, query)?;
         let rows = shown.into_iter().map(|one| {
-            let link = format!("{}/customers?buyer={}", shop_path(&of.merchant), one.account.address());
+            let link = format!(
+                "{}/customers?buyer={}",
+                shop_path(&of.merchant),
+                one.account.address()
+            );
             [
                 visit.names.account_cell(&one.account).link(link),
                 words(name_of(one.segment)),
@@ -61,7 +73,13 @@ async fn segments(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Param
             ),
             Block::table(
                 ("customers", ""),
-                ["buyer", "customer_segment", "days_since_last_order", "orders", "spent"],
+                [
+                    "buyer",
+                    "customer_segment",
+                    "days_since_last_order",
+                    "orders",
+                    "spent",
+                ],
                 rows,
             ),
             links,
@@ -71,16 +89,34 @@ async fn segments(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Param
 
 async fn cohorts(of: Insights<'_>) -> Result<Vec<Block>> {
     blocks(of.purchases().await?, |purchases| {
-        let rows = wmall_data::cohorts(&purchases, now_ms()).into_iter().map(|one| {
-            let mut cells = [Cell::text(&one.month), count(one.active[0])]
-                .into_iter()
-                .chain(one.retention().map(percent));
-            std::array::from_fn(|_| cells.next().unwrap_or_else(cells::none))
-        });
-        let columns =
-            ["first_month", "customers", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12"];
+        let rows = wmall_data::cohorts(&purchases, now_ms())
+            .into_iter()
+            .map(|one| {
+                let mut cells = [Cell::text(&one.month), count(one.active[0])]
+                    .into_iter()
+                    .chain(one.retention().map(percent));
+                std::array::from_fn(|_| cells.next().unwrap_or_else(cells::none))
+            });
+        let columns = [
+            "first_month",
+            "customers",
+            "1",
+            "2",
+            "3",
+            "4",
+            "5",
+            "6",
+            "7",
+            "8",
+            "9",
+            "10",
+            "11",
+            "12",
+        ];
         Ok(vec![
-            Block::text("The share of each month's new customers that ordered again that many months later."),
+            Block::text(
+                "The share of each month's new customers that ordered again that many months later.",
+            ),
             Block::table(("cohorts", "No order has closed yet."), columns, rows),
         ])
     })
@@ -103,10 +139,12 @@ async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
         return Ok(vec![Block::text("The merchant has no points.")]);
     };
     blocks(of.forecast().await?, |found| {
-        let rows = found
-            .days
-            .iter()
-            .map(|day| [Cell::text(Day::of(day.day_ms)), visit.names.amount_cell(program.asset, day.units)]);
+        let rows = found.days.iter().map(|day| {
+            [
+                Cell::text(Day::of(day.day_ms)),
+                visit.names.amount_cell(program.asset, day.units),
+            ]
+        });
         let [own, naive] = [found.error_percent, found.naive_error_percent]
             .map(|error| error.map_or_else(cells::none, percent));
         Ok(vec![
@@ -125,13 +163,26 @@ async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
     })
 }
 
-async fn alerts(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Params) -> Result<Vec<Block>> {
-    let decimals = visit.names.programs.get(&of.merchant).map_or(0, |program| program.decimals);
+async fn alerts(
+    visit: &Visit<'_>,
+    of: Insights<'_>,
+    path: &str,
+    query: &Params,
+) -> Result<Vec<Block>> {
+    let decimals = visit
+        .names
+        .programs
+        .get(&of.merchant)
+        .map_or(0, |program| program.decimals);
     blocks(of.alerts().await?, |all| {
         let (shown, links) = paged(all.iter(), path, query)?;
         let rows = shown.into_iter().map(|alert| {
             let [value, usual] = [alert.value, alert.usual].map(|units| {
-                Cell::new(grouped(units, alert.kind.decimals(decimals)), units.to_string()).class("number")
+                Cell::new(
+                    grouped(units, alert.kind.decimals(decimals)),
+                    units.to_string(),
+                )
+                .class("number")
             });
             [
                 Cell::text(Day::of(alert.day_ms)),
@@ -152,21 +203,41 @@ async fn alerts(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Params)
     })
 }
 
-pub(super) async fn page(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn page(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let page = console(visit, &merchant, "Insights")?;
     // These pages can take many seconds, and must leave room for the others.
     static PLACES: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(4);
-    let _place = PLACES.try_acquire().map_err(|_| unavailable("busy", "too many calls are in progress"))?;
+    let _place = PLACES
+        .try_acquire()
+        .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
     let path = format!("{}/insights", shop_path(&merchant));
-    let of = Insights { chain: &visit.site.chain, merchant };
-    let views = ["customer_segments", "cohorts", "order_funnel", "forecast", "alerts"]
-        .map(|view| (view, format!("{path}?view={view}")));
+    let of = Insights {
+        chain: &visit.site.chain,
+        merchant,
+    };
+    let views = [
+        "customer_segments",
+        "cohorts",
+        "order_funnel",
+        "forecast",
+        "alerts",
+    ]
+    .map(|view| (view, format!("{path}?view={view}")));
     let (title, blocks) = match query.text("view") {
         "cohorts" => ("Cohorts", cohorts(of).await?),
         "order_funnel" => ("Order funnel", funnel(of).await?),
         "forecast" => ("Forecast", forecast(visit, of).await?),
         "alerts" => ("Alerts", alerts(visit, of, &path, query).await?),
-        _ => ("Customer segments", segments(visit, of, &path, query).await?),
+        _ => (
+            "Customer segments",
+            segments(visit, of, &path, query).await?,
+        ),
     };
-    Ok(page.section("", [Block::Links(views.into())]).section(title, blocks))
+    Ok(page
+        .section("", [Block::Links(views.into())])
+        .section(title, blocks))
 }

@@ -22,7 +22,9 @@ pub(super) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
         ["mall"] => storefront::page(visit, query).boxed(),
         ["mall", "products", id] => storefront::product(visit, parsed(id)?, query).boxed(),
         ["mall", "products", id, "images", index] => {
-            return storefront::image(visit, parsed(id)?, parsed(index)?).boxed().await;
+            return storefront::image(visit, parsed(id)?, parsed(index)?)
+                .boxed()
+                .await;
         }
         ["orders"] => orders::purchases(visit, query).boxed(),
         ["orders", "disputed"] => orders::disputed(visit, query).boxed(),

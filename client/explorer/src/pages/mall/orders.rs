@@ -48,8 +48,9 @@ pub(super) async fn list(
             deadline,
         ]
     });
-    let more =
-        all.get(PAGE_SIZE - 1).map(|last| ("more", query.url(path, &[("after", &last.id.to_string())])));
+    let more = all
+        .get(PAGE_SIZE - 1)
+        .map(|last| ("more", query.url(path, &[("after", &last.id.to_string())])));
     let columns = ["order", "placed", "shop", "state", "total", "deadline"];
     Ok([
         Block::table(("orders", "There are no orders."), columns, rows),
@@ -63,22 +64,40 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
         .accounts
         .first()
         .ok_or_else(|| denied("this page is not public", "Sign in to see your orders."))?;
-    let orders = list(visit, Query::Purchases { buyer, before: None }, "/orders", query).await?;
+    let orders = list(
+        visit,
+        Query::Purchases {
+            buyer,
+            before: None,
+        },
+        "/orders",
+        query,
+    )
+    .await?;
     let page = start(visit, "Your orders").live().section("", orders);
     if !visit.has_protocol_4() {
         return Ok(page);
     }
-    Ok(page.section("", [Block::Facts(vec![frame::credit(visit.mall(Query::BuyerRating(buyer)).await?)])]))
+    Ok(page.section(
+        "",
+        [Block::Facts(vec![frame::credit(
+            visit.mall(Query::BuyerRating(buyer)).await?,
+        )])],
+    ))
 }
 
 /// Returns the last week's changes of an account's orders.
 pub(crate) async fn notices(visit: &Visit<'_>, account: AccountId) -> Result<Block> {
     let since_ms = wmall_runtime::clock::now_ms().saturating_sub(7 * wmall_ledger::DAY_MS);
     let all: Vec<OrderNotice> = visit.mall(Query::Notices { account, since_ms }).await?;
-    let rows = all
-        .iter()
-        .take(PAGE_SIZE)
-        .map(|one| [cells::time(one.at_ms), cells::order(one.order), state(one.state), words(&one.note)]);
+    let rows = all.iter().take(PAGE_SIZE).map(|one| {
+        [
+            cells::time(one.at_ms),
+            cells::order(one.order),
+            state(one.state),
+            words(&one.note),
+        ]
+    });
     Ok(Block::table(
         ("order_notices", "No order has changed in the last week."),
         ["time", "order", "state", "note"],
@@ -88,17 +107,28 @@ pub(crate) async fn notices(visit: &Visit<'_>, account: AccountId) -> Result<Blo
 
 pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     visit.require(Audience::Governance)?;
-    let orders = list(visit, Query::Disputes { from: 0 }, "/orders/disputed", query).await?;
+    let orders = list(
+        visit,
+        Query::Disputes { from: 0 },
+        "/orders/disputed",
+        query,
+    )
+    .await?;
     Ok(start(visit, "Disputed orders").live().section("", orders))
 }
 
 /// Returns an order that the caller may see.
 pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
     let viewer = &visit.viewer;
-    let parties = viewer.accounts.iter().map(|party| Query::Order { id, party: Some(*party) });
+    let parties = viewer.accounts.iter().map(|party| Query::Order {
+        id,
+        party: Some(*party),
+    });
     let offices = [
         viewer.governs.then_some(Query::Dispute(id)),
-        viewer.is_auditor.then_some(Query::Order { id, party: None }),
+        viewer
+            .is_auditor
+            .then_some(Query::Order { id, party: None }),
     ];
     for query in Vec::from_iter(parties.chain(offices.into_iter().flatten())) {
         if let Some(order) = visit.mall(query).await? {
@@ -110,16 +140,31 @@ pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
 }
 
 /// Returns the current name of each line's product, and the path of its picture.
-pub(crate) async fn products(visit: &Visit<'_>, lines: &[Line]) -> Result<Vec<(String, Option<String>)>> {
+pub(crate) async fn products(
+    visit: &Visit<'_>,
+    lines: &[Line],
+) -> Result<Vec<(String, Option<String>)>> {
     let describe = |line: Line| async move {
         let offer = super::storefront::offer(visit, line.product).await?;
         let details = offer.product.details;
         let has_image = visit.site.store.is_some() && !details.images.is_empty();
-        let variant = offer.variants.iter().find(|one| one.sku == line.sku && !one.name.is_empty());
-        let name = variant.map_or(details.name.clone(), |one| format!("{} ({})", details.name, one.name));
-        Ok((name, has_image.then(|| format!("/mall/products/{}/images/0", line.product))))
+        let variant = offer
+            .variants
+            .iter()
+            .find(|one| one.sku == line.sku && !one.name.is_empty());
+        let name = variant.map_or(details.name.clone(), |one| {
+            format!("{} ({})", details.name, one.name)
+        });
+        Ok((
+            name,
+            has_image.then(|| format!("/mall/products/{}/images/0", line.product)),
+        ))
     };
-    stream::iter(lines.to_vec()).map(describe).buffered(16).try_collect().await
+    stream::iter(lines.to_vec())
+        .map(describe)
+        .buffered(16)
+        .try_collect()
+        .await
 }
 
 /// Returns the names of the forms that the caller can use for an order now.
@@ -131,27 +176,54 @@ fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
         ("reject_order", Step::Reject { reason: text() }),
         ("withdraw_order", Step::Cancel),
         ("confirm_receipt", Step::Receive),
-        ("return_goods", Step::Return { lines: Vec::new(), reason: text() }),
+        (
+            "return_goods",
+            Step::Return {
+                lines: Vec::new(),
+                reason: text(),
+            },
+        ),
         ("refund_return", Step::Refund { restock: true }),
         ("refund_order", Step::RefundAll { restock: true }),
         ("keep_goods", Step::WithdrawReturn),
         ("release_payment", Step::Close),
         ("dispute_order", Step::Dispute { reason: text() }),
-        ("rule_on_order", Step::Rule { refund: 0, penalty: 0, reason: text() }),
-        ("rate_product", Step::Rate { sku: text(), stars: 0 }),
+        (
+            "rule_on_order",
+            Step::Rule {
+                refund: 0,
+                penalty: 0,
+                reason: text(),
+            },
+        ),
+        (
+            "rate_product",
+            Step::Rate {
+                sku: text(),
+                stars: 0,
+            },
+        ),
     ];
     let party = match &visit.viewer.accounts {
         accounts if accounts.first() == Some(&order.buyer) => Party::Buyer,
         accounts if accounts.contains(&order.merchant) => Party::Merchant,
         _ => Party::Arbiter,
     };
-    all.into_iter().filter(|(_, step)| step.party(order.state) == Some(party)).map(|(name, _)| name).collect()
+    all.into_iter()
+        .filter(|(_, step)| step.party(order.state) == Some(party))
+        .map(|(name, _)| name)
+        .collect()
 }
 
-pub(crate) fn charge_facts(charges: &Charges) -> impl Iterator<Item = (&'static str, Cell)> + use<> {
+pub(crate) fn charge_facts(
+    charges: &Charges,
+) -> impl Iterator<Item = (&'static str, Cell)> + use<> {
     let text = format!("{} {}", name_of(charges.fulfilment), charges.method);
     [
-        Some(("fulfilment", Cell::new(text.trim(), serde_json::json!(charges)).class("words"))),
+        Some((
+            "fulfilment",
+            Cell::new(text.trim(), serde_json::json!(charges)).class("words"),
+        )),
         (!charges.location.is_empty()).then(|| ("location", words(&charges.location))),
         (charges.delivery_fee > 0).then(|| ("delivery_fee", point(charges.delivery_fee))),
         (charges.discount > 0).then(|| ("discount", point(charges.discount))),
@@ -161,14 +233,20 @@ pub(crate) fn charge_facts(charges: &Charges) -> impl Iterator<Item = (&'static 
 }
 
 pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
-    let OrderDetails { order, lines, charges } = find(visit, id).await?;
+    let OrderDetails {
+        order,
+        lines,
+        charges,
+    } = find(visit, id).await?;
     let figures = vec![
         ("state", state(order.state)),
         ("total", point(order.total)),
         ("refunded", point(order.refunded)),
     ];
-    let mut facts =
-        vec![("shop", frame::shop(visit, &order.merchant)), ("buyer", visit.account(&order.buyer))];
+    let mut facts = vec![
+        ("shop", frame::shop(visit, &order.merchant)),
+        ("buyer", visit.account(&order.buyer)),
+    ];
     if let Some(at_ms) = order.deadline_ms {
         facts.extend([
             ("deadline", cells::time(at_ms)),
@@ -176,61 +254,89 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ]);
     }
     facts.extend(charges.iter().flat_map(charge_facts));
-    facts.extend(order.referrer.map(|referrer| ("referrer", visit.account(&referrer))));
+    facts.extend(
+        order
+            .referrer
+            .map(|referrer| ("referrer", visit.account(&referrer))),
+    );
     if let Some(paid) = order.payout {
         facts.extend([
             ("proceeds", point(paid.proceeds)),
             ("platform_fee", point(paid.fee)),
             ("commission", point(paid.commission)),
         ]);
-        facts.extend(
-            (paid.points > 0)
-                .then(|| ("points_earned", Cell::text(visit.names.points(&order.merchant, paid.points)))),
-        );
+        facts.extend((paid.points > 0).then(|| {
+            (
+                "points_earned",
+                Cell::text(visit.names.points(&order.merchant, paid.points)),
+            )
+        }));
     }
     let address = order
         .delivery
         .as_ref()
         .filter(|_| visit.can_sign)
         .map(|_| ("delivery_address", format!("/orders/{id}/address")));
-    let thread =
-        (visit.can_sign && visit.has_protocol_4()).then(|| ("messages", format!("/messages?order={id}")));
+    let thread = (visit.can_sign && visit.has_protocol_4())
+        .then(|| ("messages", format!("/messages?order={id}")));
     let head = [
         Block::Figures(figures),
         Block::Facts(facts),
         visit.forms(&steps(visit, &order), &format!("?order={id}")),
         Block::Links(address.into_iter().chain(thread).collect()),
     ];
-    let rows = lines.iter().zip(products(visit, &lines).await?).map(|(line, (name, image))| {
-        let [quantity, returning, returned] =
-            [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
-        let (return_by, stars) =
-            (order.return_by_ms(line).map(cells::time), line.stars.map(|stars| count(stars.into())));
-        let [return_by, stars] = [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
-        [
-            frame::product(line.product, &name).image(image),
-            words(&line.sku),
-            point(line.price),
-            quantity,
-            returning,
-            returned,
-            return_by,
-            stars,
-        ]
-    });
+    let rows = lines
+        .iter()
+        .zip(products(visit, &lines).await?)
+        .map(|(line, (name, image))| {
+            let [quantity, returning, returned] =
+                [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
+            let (return_by, stars) = (
+                order.return_by_ms(line).map(cells::time),
+                line.stars.map(|stars| count(stars.into())),
+            );
+            let [return_by, stars] =
+                [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
+            [
+                frame::product(line.product, &name).image(image),
+                words(&line.sku),
+                point(line.price),
+                quantity,
+                returning,
+                returned,
+                return_by,
+                stars,
+            ]
+        });
     let lines = Block::table(
         ("lines", ""),
-        ["product", "sku", "price", "quantity", "returning", "returned", "return_by", "stars"],
+        [
+            "product",
+            "sku",
+            "price",
+            "quantity",
+            "returning",
+            "returned",
+            "return_by",
+            "stars",
+        ],
         rows,
     );
-    let history = order
-        .history
-        .iter()
-        .map(|change| [cells::time(change.at_ms), state(change.state), words(&change.note)]);
+    let history = order.history.iter().map(|change| {
+        [
+            cells::time(change.at_ms),
+            state(change.state),
+            words(&change.note),
+        ]
+    });
     let history = Block::table(("history", ""), ["time", "state", "note"], history);
     let page = start(visit, tr!("Order {}", id))
         .section("", head)
         .section("Goods", [lines])
         .section("History", [history]);
-    Ok(if order.deadline_ms.is_some() { page.live() } else { page })
+    Ok(if order.deadline_ms.is_some() {
+        page.live()
+    } else {
+        page
+    })
 }

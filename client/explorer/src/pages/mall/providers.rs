@@ -14,8 +14,11 @@ use crate::language::tr;
 use crate::pages::path::paged;
 use crate::site::Visit;
 
-const LEVELS: [(Detail, &str); 3] =
-    [(Detail::Market, "market"), (Detail::Category, "category"), (Detail::Product, "product")];
+const LEVELS: [(Detail, &str); 3] = [
+    (Detail::Market, "market"),
+    (Detail::Category, "category"),
+    (Detail::Product, "product"),
+];
 
 async fn reports(
     visit: &Visit<'_>,
@@ -23,37 +26,72 @@ async fn reports(
     member: AccountId,
     query: &Params,
 ) -> Result<Vec<Block>> {
-    let all: Vec<ProviderReport> =
-        visit.mall(Query::ProviderReports { provider, member, at_ms: now_ms() }).await?;
+    let all: Vec<ProviderReport> = visit
+        .mall(Query::ProviderReports {
+            provider,
+            member,
+            at_ms: now_ms(),
+        })
+        .await?;
     let rows = all.iter().map(|one| {
         let [market, category, product] = LEVELS.map(|(detail, name)| {
-            let which = format!("provider={}&report={}&detail={name}", provider.address(), one.until_ms);
+            let which = format!(
+                "provider={}&report={}&detail={name}",
+                provider.address(),
+                one.until_ms
+            );
             match one.bought >= Some(detail) {
                 true => cells::link("Read", format!("/providers?{which}")),
-                false if visit.can_sign => {
-                    cells::link("Buy", format!("/do/buy_provider_report?{which}&member={}", member.address()))
-                }
+                false if visit.can_sign => cells::link(
+                    "Buy",
+                    format!(
+                        "/do/buy_provider_report?{which}&member={}",
+                        member.address()
+                    ),
+                ),
                 false => cells::none(),
             }
         });
-        [cells::time(one.from_ms), cells::time(one.until_ms), market, category, product]
+        [
+            cells::time(one.from_ms),
+            cells::time(one.until_ms),
+            market,
+            category,
+            product,
+        ]
     });
     let list = Block::table(
         ("reports", "No period has had 20 buyers yet."),
         ["starts", "until", "total", "by_category", "by_product"],
         rows,
     );
-    let Some((detail, _)) = LEVELS.into_iter().find(|(_, name)| *name == query.text("detail")) else {
+    let Some((detail, _)) = LEVELS
+        .into_iter()
+        .find(|(_, name)| *name == query.text("detail"))
+    else {
         return Ok(vec![list]);
     };
     let rows: Option<Vec<ReportRow>> = visit
-        .mall(Query::ProviderReport { provider, member, until_ms: query.get("report")?, detail })
+        .mall(Query::ProviderReport {
+            provider,
+            member,
+            until_ms: query.get("report")?,
+            detail,
+        })
         .await?;
-    let rows =
-        rows.ok_or_else(|| denied("the merchant has not bought this report", "Buy it in the wallet."))?;
+    let rows = rows.ok_or_else(|| {
+        denied(
+            "the merchant has not bought this report",
+            "Buy it in the wallet.",
+        )
+    })?;
     let (rows, links) = paged(rows.into_iter(), "/providers", query)?;
     let name = |name: Option<String>, level| {
-        words(name.unwrap_or(if detail < level { tr!("All") } else { tr!("All others") }))
+        words(name.unwrap_or(if detail < level {
+            tr!("All")
+        } else {
+            tr!("All others")
+        }))
     };
     let rows = rows.into_iter().map(|row| {
         [
@@ -63,23 +101,58 @@ async fn reports(
             point(row.sales),
         ]
     });
-    Ok(vec![list, Block::table(("rows", ""), ["category", "product", "units", "sales"], rows), links])
+    Ok(vec![
+        list,
+        Block::table(
+            ("rows", ""),
+            ["category", "product", "units", "sales"],
+            rows,
+        ),
+        links,
+    ])
 }
 
 pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let member = member(visit)
-        .ok_or_else(|| denied("this page is not public", "Sign in with a key that may see it."))?;
+    let member = member(visit).ok_or_else(|| {
+        denied(
+            "this page is not public",
+            "Sign in with a key that may see it.",
+        )
+    })?;
     let all: Vec<DataProvider> = visit.mall(Query::Providers).await?;
     let sharing: Option<AccountId> = visit.mall(Query::Sharing(member)).await?;
-    let rows = all.iter().map(|DataProvider { account, prices, .. }| {
-        let name =
-            visit.names.account_cell(account).link(format!("/providers?provider={}", account.address()));
-        [name, point(prices.market), point(prices.category), point(prices.product)]
-    });
-    let own = visit.viewer.accounts.first().and_then(|own| visit.names.members.get(own));
+    let rows = all.iter().map(
+        |DataProvider {
+             account, prices, ..
+         }| {
+            let name = visit
+                .names
+                .account_cell(account)
+                .link(format!("/providers?provider={}", account.address()));
+            [
+                name,
+                point(prices.market),
+                point(prices.category),
+                point(prices.product),
+            ]
+        },
+    );
+    let own = visit
+        .viewer
+        .accounts
+        .first()
+        .and_then(|own| visit.names.members.get(own));
     let is_merchant = own.is_some_and(|own| own.roles.contains(&Role::Merchant));
-    let forms = [(is_merchant, "share_sales"), (own.is_some(), "set_report_prices")];
-    let forms = Vec::from_iter(forms.into_iter().filter(|(is_shown, _)| *is_shown).map(|(_, name)| name));
+    let forms = [
+        (is_merchant, "share_sales"),
+        (own.is_some(), "set_report_prices"),
+    ];
+    let forms = Vec::from_iter(
+        forms
+            .into_iter()
+            .filter(|(is_shown, _)| *is_shown)
+            .map(|(_, name)| name),
+    );
     let page = start(visit, "Data providers").section("", [
         Block::text("A provider's report sums the sales of the shops that have opted in. Figures are rounded, and groups of fewer than 20 buyers are left out."),
         Block::table(("providers", "Nothing is listed here."), ["data_provider", "total", "by_category", "by_product"], rows),

@@ -21,19 +21,44 @@ async fn read(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<
     if days.is_empty() {
         return Err(invalid("the first day is after the last one"));
     }
-    Ok(SalesReport::read(&visit.site.chain, merchant, days, query.optional("by")?.unwrap_or(Grouping::Day))
-        .await?)
+    Ok(SalesReport::read(
+        &visit.site.chain,
+        merchant,
+        days,
+        query.optional("by")?.unwrap_or(Grouping::Day),
+    )
+    .await?)
 }
 
 pub(super) async fn csv(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Reply> {
-    let bytes = read(visit, merchant, query).await?.csv().map_err(|why| unavailable("internal", why))?;
-    Ok(Reply::File(format!("sales-{:.14}.csv", merchant.address()), bytes))
+    let bytes = read(visit, merchant, query)
+        .await?
+        .csv()
+        .map_err(|why| unavailable("internal", why))?;
+    Ok(Reply::File(
+        format!("sales-{:.14}.csv", merchant.address()),
+        bytes,
+    ))
 }
 
-pub(super) async fn sales(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
-    let (page, path) = (console(visit, &merchant, "Sales")?, format!("{}/sales", shop_path(&merchant)));
-    let SalesReport { orders, sales, refunds, fee, commissions, proceeds, rows } =
-        read(visit, merchant, query).await?;
+pub(super) async fn sales(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
+    let (page, path) = (
+        console(visit, &merchant, "Sales")?,
+        format!("{}/sales", shop_path(&merchant)),
+    );
+    let SalesReport {
+        orders,
+        sales,
+        refunds,
+        fee,
+        commissions,
+        proceeds,
+        rows,
+    } = read(visit, merchant, query).await?;
     let amounts = [
         ("sales", sales),
         ("refunds", refunds),
@@ -41,15 +66,20 @@ pub(super) async fn sales(visit: &Visit<'_>, merchant: AccountId, query: &Params
         ("commissions", commissions),
         ("proceeds", proceeds),
     ];
-    let figures =
-        [("orders", count(orders))].into_iter().chain(amounts.map(|(key, units)| (key, point(units))));
+    let figures = [("orders", count(orders))]
+        .into_iter()
+        .chain(amounts.map(|(key, units)| (key, point(units))));
     let fields = [
         Field::new("date", "from", "First day").optional(),
         Field::new("date", "to", "Last day").optional(),
         Field::select(
             "by",
             "Rows",
-            [("day", "By day"), ("product", "By product"), ("both", "By day and product")],
+            [
+                ("day", "By day"),
+                ("product", "By product"),
+                ("both", "By day and product"),
+            ],
         ),
     ];
     let (rows, links) = paged(rows.into_iter(), &path, query)?;
@@ -57,7 +87,11 @@ pub(super) async fn sales(visit: &Visit<'_>, merchant: AccountId, query: &Params
         [
             words(row.day),
             words(&row.sku),
-            words(if row.sku.is_empty() { word(&row.name) } else { &row.name }),
+            words(if row.sku.is_empty() {
+                word(&row.name)
+            } else {
+                &row.name
+            }),
             count(row.quantity),
             count(row.returned),
             point(row.sales),
@@ -66,35 +100,71 @@ pub(super) async fn sales(visit: &Visit<'_>, merchant: AccountId, query: &Params
     });
     let table = Block::table(
         ("rows", "No order closed on these days."),
-        ["day", "sku", "name", "quantity", "returned", "sales", "refunds"],
+        [
+            "day", "sku", "name", "quantity", "returned", "sales", "refunds",
+        ],
         rows,
     );
-    let about =
-        Block::text("An order counts on the day on which it closes. Without days, this shows the last 30.");
+    let about = Block::text(
+        "An order counts on the day on which it closes. Without days, this shows the last 30.",
+    );
     let export = Block::Links(vec![(
         "export_csv",
         query.url(&format!("{path}.csv"), &[("skip", ""), ("format", "")]),
     )]);
     Ok(page
-        .section("", [query.filter(path, fields, "Show"), Block::Figures(figures.collect()), about])
+        .section(
+            "",
+            [
+                query.filter(path, fields, "Show"),
+                Block::Figures(figures.collect()),
+                about,
+            ],
+        )
         .section("Rows", [table, links, export]))
 }
 
-pub(super) async fn market(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
-    let (page, path) =
-        (console(visit, &merchant, "Market reports")?, format!("{}/reports", shop_path(&merchant)));
-    let all: Vec<Report> = visit.mall(Query::Reports { merchant, at_ms: now_ms() }).await?;
-    let rows = all.iter().map(|Report { from_ms, until_ms, price, is_bought }| {
-        let link = match is_bought {
-            true => cells::link("Read", format!("{path}?report={until_ms}")),
-            false if visit.can_sign => cells::link(
-                "Buy",
-                format!("/do/buy_report?merchant={}&report={until_ms}", merchant.address()),
-            ),
-            false => cells::none(),
-        };
-        [cells::time(*from_ms), cells::time(*until_ms), point(*price), link]
-    });
+pub(super) async fn market(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
+    let (page, path) = (
+        console(visit, &merchant, "Market reports")?,
+        format!("{}/reports", shop_path(&merchant)),
+    );
+    let all: Vec<Report> = visit
+        .mall(Query::Reports {
+            merchant,
+            at_ms: now_ms(),
+        })
+        .await?;
+    let rows = all.iter().map(
+        |Report {
+             from_ms,
+             until_ms,
+             price,
+             is_bought,
+         }| {
+            let link = match is_bought {
+                true => cells::link("Read", format!("{path}?report={until_ms}")),
+                false if visit.can_sign => cells::link(
+                    "Buy",
+                    format!(
+                        "/do/buy_report?merchant={}&report={until_ms}",
+                        merchant.address()
+                    ),
+                ),
+                false => cells::none(),
+            };
+            [
+                cells::time(*from_ms),
+                cells::time(*until_ms),
+                point(*price),
+                link,
+            ]
+        },
+    );
     let about = Block::text(
         "A report sums the sales of all shops by category. It shows only categories with at least 20 buyers.",
     );
@@ -109,12 +179,30 @@ pub(super) async fn market(visit: &Visit<'_>, merchant: AccountId, query: &Param
             ),
         ],
     );
-    let Some(until_ms) = query.optional("report")? else { return Ok(page) };
+    let Some(until_ms) = query.optional("report")? else {
+        return Ok(page);
+    };
     let groups: Option<Vec<Group>> = visit.mall(Query::Report { merchant, until_ms }).await?;
-    let groups =
-        groups.ok_or_else(|| denied("the merchant has not bought this report", "Buy it in the wallet."))?;
+    let groups = groups.ok_or_else(|| {
+        denied(
+            "the merchant has not bought this report",
+            "Buy it in the wallet.",
+        )
+    })?;
     let rows = groups.into_iter().map(|group| {
-        [words(group.category), count(group.buyers.into()), count(group.units), point(group.sales)]
+        [
+            words(group.category),
+            count(group.buyers.into()),
+            count(group.units),
+            point(group.sales),
+        ]
     });
-    Ok(page.section("Report", [Block::table(("groups", ""), ["category", "buyers", "units", "sales"], rows)]))
+    Ok(page.section(
+        "Report",
+        [Block::table(
+            ("groups", ""),
+            ["category", "buyers", "units", "sales"],
+            rows,
+        )],
+    ))
 }

@@ -15,7 +15,11 @@ use crate::names::grouped;
 use crate::site::Visit;
 
 fn wmall(units: u64) -> Cell {
-    Cell::new(format!("{} WMALL", grouped(units, WMALL_DECIMALS)), units.to_string()).class("number")
+    Cell::new(
+        format!("{} WMALL", grouped(units, WMALL_DECIMALS)),
+        units.to_string(),
+    )
+    .class("number")
 }
 
 pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -23,16 +27,29 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let mut page = start(visit, "Invitations and rewards");
     if let Some(account) = query.optional("account")?.or(own) {
         visit.require(Audience::Account(account))?;
-        let found: Contributor = visit.query("growth", json!(Query::Account(account))).await?;
+        let found: Contributor = visit
+            .query("growth", json!(Query::Account(account)))
+            .await?;
         let invitation = match visit.site.service.get() {
             Some(service) => cells::id(service.invitation(&account)),
             None if visit.can_sign => cells::id(account.address()),
-            None => cells::link("Copy this link", format!("/app/#invite?by={}", account.address())),
+            None => cells::link(
+                "Copy this link",
+                format!("/app/#invite?by={}", account.address()),
+            ),
         };
-        let referrer = found.referrer.map(|referrer| ("referrer", visit.names.account_cell(&referrer)));
-        let forms = [(found.claimable > 0, "claim_wmall"), (found.referrer.is_none(), "accept_invitation")];
+        let referrer = found
+            .referrer
+            .map(|referrer| ("referrer", visit.names.account_cell(&referrer)));
+        let forms = [
+            (found.claimable > 0, "claim_wmall"),
+            (found.referrer.is_none(), "accept_invitation"),
+        ];
         let forms = Vec::from_iter(
-            forms.into_iter().filter(|(is_open, _)| *is_open && own == Some(account)).map(|(_, name)| name),
+            forms
+                .into_iter()
+                .filter(|(is_open, _)| *is_open && own == Some(account))
+                .map(|(_, name)| name),
         );
         let rows = found.statements.iter().flat_map(|statement| {
             statement.lines.iter().map(|line| {
@@ -52,7 +69,12 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                         ("rewards_to_claim", wmall(found.claimable)),
                         ("accounts_invited", count(found.invited)),
                     ]),
-                    Block::Facts([("invitation", invitation)].into_iter().chain(referrer).collect()),
+                    Block::Facts(
+                        [("invitation", invitation)]
+                            .into_iter()
+                            .chain(referrer)
+                            .collect(),
+                    ),
                     visit.forms(&forms, ""),
                 ],
             )
@@ -65,12 +87,23 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 )],
             );
     }
-    let found: GrowthOverview = visit.query("growth", json!(Query::Overview { at_ms: now_ms() })).await?;
-    let rows =
-        [(Pool::Community, found.community), (Pool::Marketing, found.marketing)].map(|(pool, fund)| {
-            [words(name_of(pool)), wmall(fund.budget), wmall(fund.spent), wmall(fund.available())]
-        });
-    let is_member = own.is_some_and(|own| visit.names.members.contains_key(&own)) || visit.viewer.governs;
+    let found: GrowthOverview = visit
+        .query("growth", json!(Query::Overview { at_ms: now_ms() }))
+        .await?;
+    let rows = [
+        (Pool::Community, found.community),
+        (Pool::Marketing, found.marketing),
+    ]
+    .map(|(pool, fund)| {
+        [
+            words(name_of(pool)),
+            wmall(fund.budget),
+            wmall(fund.spent),
+            wmall(fund.available()),
+        ]
+    });
+    let is_member =
+        own.is_some_and(|own| visit.names.members.contains_key(&own)) || visit.viewer.governs;
     Ok(page.section("Campaign", [
         Block::text("Sellers, customers, communities and referrers earn WMALL from each fee. The rate falls over time."),
         Block::Facts(vec![("reward_rate", Cell::text(crate::words::percent(found.rate_bps.into())))]),

@@ -2,8 +2,8 @@
 
 use wmall_chain_runtime::Part;
 use wmall_chain_runtime::mall::{
-    Fulfilment, IssuedCoupon, LocalStock, MAX_BATCH, Movement, Offer, PAGE_SIZE, Policy, Query, ShopCustomer,
-    StockRecord,
+    Fulfilment, IssuedCoupon, LocalStock, MAX_BATCH, Movement, Offer, PAGE_SIZE, Policy, Query,
+    ShopCustomer, StockRecord,
 };
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field, show_time};
@@ -19,7 +19,11 @@ use crate::site::Visit;
 
 pub(super) fn methods(policy: &Policy) -> Block {
     let rows = policy.methods.iter().map(|one| {
-        let kind = if one.is_pickup { Fulfilment::Pickup } else { Fulfilment::Shipping };
+        let kind = if one.is_pickup {
+            Fulfilment::Pickup
+        } else {
+            Fulfilment::Shipping
+        };
         [
             words(&one.name),
             words(name_of(kind)),
@@ -30,13 +34,21 @@ pub(super) fn methods(policy: &Policy) -> Block {
     });
     Block::table(
         ("methods", "Delivery is free."),
-        ["delivery", "fulfilment", "delivery_fee", "free_from", "location"],
+        [
+            "delivery",
+            "fulfilment",
+            "delivery_fee",
+            "free_from",
+            "location",
+        ],
         rows,
     )
 }
 
 pub(super) async fn buyers(visit: &Visit<'_>, policy: &Policy) -> Result<(&'static str, Cell)> {
-    let Some(wanted) = &policy.verification else { return Ok(("sells_to", words(tr!("Anyone")))) };
+    let Some(wanted) = &policy.verification else {
+        return Ok(("sells_to", words(tr!("Anyone"))));
+    };
     let terms = visit.site.chain.purpose(&wanted.purpose).await?.terms;
     Ok((
         "sells_to",
@@ -51,65 +63,132 @@ pub(super) async fn buyers(visit: &Visit<'_>, policy: &Policy) -> Result<(&'stat
 /// Returns the link to the page that follows `after`.
 fn more(merchant: &AccountId, page: &str, query: &Params, after: Option<String>) -> Block {
     let path = format!("{}/{page}", shop_path(merchant));
-    Block::Links(after.map(|after| ("more", query.url(&path, &[("after", &after)]))).into_iter().collect())
+    Block::Links(
+        after
+            .map(|after| ("more", query.url(&path, &[("after", &after)])))
+            .into_iter()
+            .collect(),
+    )
 }
 
-pub(super) async fn policy(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn policy(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let page = console(visit, &merchant, "Delivery and promotions")?;
     let policy: Policy = visit.mall(Query::Policy(merchant)).await?;
-    let coupons: Vec<IssuedCoupon> =
-        visit.mall(Query::Coupons { merchant, after: query.optional("after")? }).await?;
-    let rows = coupons.iter().take(ROWS).map(|IssuedCoupon { coupon, uses, .. }| {
-        let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
-            .map(|limit| limit.map_or_else(cells::none, |limit| count(limit.into())));
-        let from = if coupon.from_ms == 0 { cells::none() } else { cells::time(coupon.from_ms) };
-        [
-            words(&coupon.code),
-            words(Part::from(coupon.discount)),
-            point(coupon.min_total),
-            from,
-            cells::time(coupon.until_ms),
-            count((*uses).into()),
-            max_uses,
-            per_buyer,
-        ]
-    });
-    let columns =
-        ["coupon", "discount", "minimum", "starts", "until", "uses", "maximum_uses", "uses_per_buyer"];
+    let coupons: Vec<IssuedCoupon> = visit
+        .mall(Query::Coupons {
+            merchant,
+            after: query.optional("after")?,
+        })
+        .await?;
+    let rows = coupons
+        .iter()
+        .take(ROWS)
+        .map(|IssuedCoupon { coupon, uses, .. }| {
+            let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
+                .map(|limit| limit.map_or_else(cells::none, |limit| count(limit.into())));
+            let from = if coupon.from_ms == 0 {
+                cells::none()
+            } else {
+                cells::time(coupon.from_ms)
+            };
+            [
+                words(&coupon.code),
+                words(Part::from(coupon.discount)),
+                point(coupon.min_total),
+                from,
+                cells::time(coupon.until_ms),
+                count((*uses).into()),
+                max_uses,
+                per_buyer,
+            ]
+        });
+    let columns = [
+        "coupon",
+        "discount",
+        "minimum",
+        "starts",
+        "until",
+        "uses",
+        "maximum_uses",
+        "uses_per_buyer",
+    ];
     let facts = vec![
         buyers(visit, &policy).await?,
-        ("second_level", Cell::text(crate::words::percent(policy.second_level_bps.into()))),
+        (
+            "second_level",
+            Cell::text(crate::words::percent(policy.second_level_bps.into())),
+        ),
     ];
     Ok(page
         .section(
             "Delivery",
             [
                 methods(&policy),
-                forms(visit, &merchant, &["set_delivery_method", "remove_delivery_method", "mark_service"]),
+                forms(
+                    visit,
+                    &merchant,
+                    &[
+                        "set_delivery_method",
+                        "remove_delivery_method",
+                        "mark_service",
+                    ],
+                ),
             ],
         )
         .section(
             "Promotions",
             [
-                forms(visit, &merchant, &["set_sale_price", "issue_coupon", "end_coupon"]),
+                forms(
+                    visit,
+                    &merchant,
+                    &["set_sale_price", "issue_coupon", "end_coupon"],
+                ),
                 Block::table(("coupons", "There are no coupons."), columns, rows),
                 more(
                     &merchant,
                     "selling",
                     query,
-                    coupons.get(ROWS).map(|_| coupons[ROWS - 1].coupon.code.clone()),
+                    coupons
+                        .get(ROWS)
+                        .map(|_| coupons[ROWS - 1].coupon.code.clone()),
                 ),
             ],
         )
-        .section("Conditions", [Block::Facts(facts), forms(visit, &merchant, &["change_conditions"])]))
+        .section(
+            "Conditions",
+            [
+                Block::Facts(facts),
+                forms(visit, &merchant, &["change_conditions"]),
+            ],
+        ))
 }
 
-pub(super) async fn inventory(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn inventory(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let page = console(visit, &merchant, "Inventory")?;
     let only: Option<String> = query.optional("sku")?;
-    let first: Vec<Offer> = visit.mall(Query::Catalogue { merchant, from: 0, at_ms: now_ms() }).await?;
+    let first: Vec<Offer> = visit
+        .mall(Query::Catalogue {
+            merchant,
+            from: 0,
+            at_ms: now_ms(),
+        })
+        .await?;
     let skus = only.clone().map_or_else(
-        || first.into_iter().flat_map(|offer| offer.product.skus).take(ROWS).collect(),
+        || {
+            first
+                .into_iter()
+                .flat_map(|offer| offer.product.skus)
+                .take(ROWS)
+                .collect()
+        },
         |sku| vec![sku],
     );
     let levels: Vec<LocalStock> = visit.mall(Query::Inventory { merchant, skus }).await?;
@@ -122,8 +201,12 @@ pub(super) async fn inventory(visit: &Visit<'_>, merchant: AccountId, query: &Pa
             count(one.stock.sold),
         ]
     });
-    let records: Vec<StockRecord> =
-        visit.mall(Query::StockRecords { merchant, before: query.optional("after")? }).await?;
+    let records: Vec<StockRecord> = visit
+        .mall(Query::StockRecords {
+            merchant,
+            before: query.optional("after")?,
+        })
+        .await?;
     let rows = records.iter().flat_map(|record| {
         let kind = match &record.movement {
             Movement::Receipt => tr!("Goods received"),
@@ -132,8 +215,11 @@ pub(super) async fn inventory(visit: &Visit<'_>, merchant: AccountId, query: &Pa
             Movement::MoveTo(to) if to.is_empty() => tr!("Moved to {}", tr!("Main stock")),
             Movement::MoveTo(to) => tr!("Moved to {}", to),
         };
-        let lines =
-            record.lines.iter().filter(|line| only.iter().all(|sku| *sku == line.sku)).take(MAX_BATCH);
+        let lines = record
+            .lines
+            .iter()
+            .filter(|line| only.iter().all(|sku| *sku == line.sku))
+            .take(MAX_BATCH);
         lines.map(move |line| {
             [
                 cells::time(record.at_ms),
@@ -147,8 +233,18 @@ pub(super) async fn inventory(visit: &Visit<'_>, merchant: AccountId, query: &Pa
             ]
         })
     });
-    let columns = ["time", "change", "location", "sku", "quantity", "on_hand_before", "account", "reference"];
-    let sku = Field::new("text", "sku", "SKU").hint("Without one, this shows the first 25 variants.");
+    let columns = [
+        "time",
+        "change",
+        "location",
+        "sku",
+        "quantity",
+        "on_hand_before",
+        "account",
+        "reference",
+    ];
+    let sku =
+        Field::new("text", "sku", "SKU").hint("Without one, this shows the first 25 variants.");
     Ok(page
         .section(
             "",
@@ -170,23 +266,44 @@ pub(super) async fn inventory(visit: &Visit<'_>, merchant: AccountId, query: &Pa
                     &merchant,
                     "inventory",
                     query,
-                    records.get(PAGE_SIZE - 1).map(|last| last.number.to_string()),
+                    records
+                        .get(PAGE_SIZE - 1)
+                        .map(|last| last.number.to_string()),
                 ),
             ],
         ))
 }
 
-pub(super) async fn customers(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+pub(super) async fn customers(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Document> {
     let page = console(visit, &merchant, "Customers")?;
     let all: Vec<ShopCustomer> = match query.optional("buyer")? {
-        Some(buyer) => {
-            visit.mall::<Option<_>>(Query::Customer { merchant, buyer }).await?.into_iter().collect()
+        Some(buyer) => visit
+            .mall::<Option<_>>(Query::Customer { merchant, buyer })
+            .await?
+            .into_iter()
+            .collect(),
+        None => {
+            visit
+                .mall(Query::Customers {
+                    merchant,
+                    after: query.optional("after")?,
+                })
+                .await?
         }
-        None => visit.mall(Query::Customers { merchant, after: query.optional("after")? }).await?,
     };
     let rows = all.iter().take(ROWS).map(|one| {
         let buyer = one.account.address();
-        let link = |text, href| if visit.can_sign { cells::link(text, href) } else { cells::none() };
+        let link = |text, href| {
+            if visit.can_sign {
+                cells::link(text, href)
+            } else {
+                cells::none()
+            }
+        };
         let form = format!(
             "/do/block_customer?merchant={}&buyer={buyer}&is_blocked={}",
             merchant.address(),
@@ -198,12 +315,32 @@ pub(super) async fn customers(visit: &Visit<'_>, merchant: AccountId, query: &Pa
             point(one.spent),
             cells::order(one.last_order),
             count(one.score),
-            if one.is_blocked { badge("blocked", "danger") } else { cells::none() },
+            if one.is_blocked {
+                badge("blocked", "danger")
+            } else {
+                cells::none()
+            },
             link("Write", format!("/messages?with={buyer}")),
-            link(if one.is_blocked { "Unblock orders" } else { "Block orders" }, form),
+            link(
+                if one.is_blocked {
+                    "Unblock orders"
+                } else {
+                    "Block orders"
+                },
+                form,
+            ),
         ]
     });
-    let columns = ["buyer", "orders", "spent", "last_order", "credit_rating", "state", "messages", "change"];
+    let columns = [
+        "buyer",
+        "orders",
+        "spent",
+        "last_order",
+        "credit_rating",
+        "state",
+        "messages",
+        "change",
+    ];
     Ok(page.section(
         "",
         [
@@ -213,7 +350,12 @@ pub(super) async fn customers(visit: &Visit<'_>, merchant: AccountId, query: &Pa
                 "Show",
             ),
             Block::table(("customers", "Nobody has ordered yet."), columns, rows),
-            more(&merchant, "customers", query, all.get(ROWS).map(|_| all[ROWS - 1].account.address())),
+            more(
+                &merchant,
+                "customers",
+                query,
+                all.get(ROWS).map(|_| all[ROWS - 1].account.address()),
+            ),
         ],
     ))
 }

@@ -34,11 +34,21 @@ pub(crate) fn cards(
     offers: &[Offer],
     query: &Params,
 ) -> Block {
-    let card = |Offer { product, variants, bid, is_for_sale }: &Offer| {
+    let card = |Offer {
+                    product,
+                    variants,
+                    bid,
+                    is_for_sale,
+                }: &Offer| {
         let path = format!("/mall/products/{}", product.id);
-        let name =
-            Cell::new(&product.details.name, json!({ "id": product.id, "name": product.details.name }));
-        let mut facts = vec![("product", name.class("words").link(referral(query).url(&path, &[])))];
+        let name = Cell::new(
+            &product.details.name,
+            json!({ "id": product.id, "name": product.details.name }),
+        );
+        let mut facts = vec![(
+            "product",
+            name.class("words").link(referral(query).url(&path, &[])),
+        )];
         facts.extend(
             variants
                 .iter()
@@ -46,16 +56,29 @@ pub(crate) fn cards(
                 .min()
                 .map(|price| ("lowest_price", cells::point(price))),
         );
-        facts.extend([("shop", frame::shop(visit, &product.merchant)), ("rating", rating(product.ratings))]);
-        facts.extend(
-            bid.map(|_| ("paid_place", Cell::new(tr!("Advertisement"), true).class("badge warning"))),
-        );
+        facts.extend([
+            ("shop", frame::shop(visit, &product.merchant)),
+            ("rating", rating(product.ratings)),
+        ]);
+        facts.extend(bid.map(|_| {
+            (
+                "paid_place",
+                Cell::new(tr!("Advertisement"), true).class("badge warning"),
+            )
+        }));
         let is_available = *is_for_sale && variants.iter().any(|variant| variant.available > 0);
         facts.extend((!is_available).then(|| ("availability", badge("sold out", "danger"))));
         let has_image = visit.site.store.is_some() && !product.details.images.is_empty();
-        Card { image: has_image.then(|| format!("{path}/images/0")), facts }
+        Card {
+            image: has_image.then(|| format!("{path}/images/0")),
+            facts,
+        }
     };
-    Block::Cards { key: names.0, empty: names.1, cards: offers.iter().map(card).collect() }
+    Block::Cards {
+        key: names.0,
+        empty: names.1,
+        cards: offers.iter().map(card).collect(),
+    }
 }
 
 pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -66,27 +89,45 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         from: query.optional("from")?,
         at_ms: now_ms(),
     };
-    let is_front = search == Search { at_ms: search.at_ms, ..Search::default() };
-    let title = search.merchant.map_or("Mall".into(), |merchant| verbatim(&visit.names.who(&merchant)));
-    let (Results { offers, next }, categories): (_, Vec<Category>) =
-        (visit.mall(Query::Search(search)).await?, visit.mall(Query::Categories).await?);
-    let banners: Vec<Offer> =
-        if is_front { visit.mall(Query::Banners { at_ms: now_ms() }).await? } else { Vec::new() };
-    let options =
-        categories.iter().map(|Category { name, products }| (name.clone(), format!("{name} ({products})")));
+    let is_front = search
+        == Search {
+            at_ms: search.at_ms,
+            ..Search::default()
+        };
+    let title = search.merchant.map_or("Mall".into(), |merchant| {
+        verbatim(&visit.names.who(&merchant))
+    });
+    let (Results { offers, next }, categories): (_, Vec<Category>) = (
+        visit.mall(Query::Search(search)).await?,
+        visit.mall(Query::Categories).await?,
+    );
+    let banners: Vec<Offer> = if is_front {
+        visit.mall(Query::Banners { at_ms: now_ms() }).await?
+    } else {
+        Vec::new()
+    };
+    let options = categories
+        .iter()
+        .map(|Category { name, products }| (name.clone(), format!("{name} ({products})")));
     let fields = [
         Field::new("search", "words", "Product").optional(),
-        Field::select("category", "Category", [(String::new(), "All".into())].into_iter().chain(options)),
+        Field::select(
+            "category",
+            "Category",
+            [(String::new(), "All".into())].into_iter().chain(options),
+        ),
         Field::new("hidden", "shop", ""),
         Field::new("hidden", "ref", ""),
     ];
     let more = next.map(|from| ("more", query.url("/mall", &[("from", &from.to_string())])));
-    let mut page = start(visit, title).section("", [query.filter("/mall", fields, "Find products")]);
+    let mut page =
+        start(visit, title).section("", [query.filter("/mall", fields, "Find products")]);
     if !banners.is_empty() {
         page = page.section("Featured", [cards(visit, ("banners", ""), &banners, query)]);
     }
-    let order =
-        Block::text("Products are ranked by rating. Advertisements come first, ranked by bid times rating.");
+    let order = Block::text(
+        "Products are ranked by rating. Advertisements come first, ranked by bid times rating.",
+    );
     Ok(page.section(
         "Products",
         [
@@ -98,18 +139,36 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
 }
 
 pub(crate) async fn offer(visit: &Visit<'_>, id: u32) -> Result<Offer> {
-    let found: Option<Offer> = visit.mall(Query::Product { id, at_ms: now_ms() }).await?;
+    let found: Option<Offer> = visit
+        .mall(Query::Product {
+            id,
+            at_ms: now_ms(),
+        })
+        .await?;
     found.ok_or_else(|| not_found("there is no such product").hint("Search the storefront."))
 }
 
 async fn read(visit: &Visit<'_>, FileHash(id): FileHash, max_bytes: u64) -> Option<Vec<u8>> {
     let source = Source::File(FileId(id));
-    tokio::time::timeout(STORE_TIMEOUT, visit.site.store.as_ref()?.read(&source, max_bytes)).await.ok()?.ok()
+    tokio::time::timeout(
+        STORE_TIMEOUT,
+        visit.site.store.as_ref()?.read(&source, max_bytes),
+    )
+    .await
+    .ok()?
+    .ok()
 }
 
 pub(super) async fn image(visit: &Visit<'_>, product: u32, index: usize) -> Result<Reply> {
-    let missing = || not_found("the store has no such image").hint("The merchant can import it again.");
-    let id = *offer(visit, product).await?.product.details.images.get(index).ok_or_else(missing)?;
+    let missing =
+        || not_found("the store has no such image").hint("The merchant can import it again.");
+    let id = *offer(visit, product)
+        .await?
+        .product
+        .details
+        .images
+        .get(index)
+        .ok_or_else(missing)?;
     let bytes = read(visit, id, MAX_IMAGE_BYTES).await.ok_or_else(missing)?;
     Ok(Reply::Image(image_type(&bytes).ok_or_else(missing)?, bytes))
 }
@@ -121,13 +180,27 @@ pub(crate) async fn description_text(visit: &Visit<'_>, id: FileHash) -> Option<
 async fn description(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
     let text = description_text(visit, id).await;
     let text = text.unwrap_or_else(|| tr!("The description cannot be read from the store now."));
-    let paragraphs = text.lines().filter(|line| !line.trim().is_empty()).map(verbatim).map(Block::Text);
-    paragraphs.chain([Block::Facts(vec![("description_cid", cells::id(FileId(id.0)))])]).collect()
+    let paragraphs = text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .map(verbatim)
+        .map(Block::Text);
+    paragraphs
+        .chain([Block::Facts(vec![(
+            "description_cid",
+            cells::id(FileId(id.0)),
+        )])])
+        .collect()
 }
 
 fn buying(
     visit: &Visit<'_>,
-    Offer { product, variants, is_for_sale, .. }: &Offer,
+    Offer {
+        product,
+        variants,
+        is_for_sale,
+        ..
+    }: &Offer,
     query: &Params,
 ) -> Vec<Block> {
     if !visit.can_sign && visit.has_app() {
@@ -145,10 +218,21 @@ fn buying(
     let hidden = |name, value: &str| Field::new("hidden", name, "").value(value);
     let id = hidden("product", &product.id.to_string());
     let label = |one: &OfferedVariant| {
-        format!("{}, {}", if one.name.is_empty() { &one.sku } else { &one.name }, point(one.price))
+        format!(
+            "{}, {}",
+            if one.name.is_empty() {
+                &one.sku
+            } else {
+                &one.name
+            },
+            point(one.price)
+        )
     };
     let available = Vec::from_iter(
-        variants.iter().filter(|one| *is_for_sale && one.available > 0).map(|one| (&one.sku, label(one))),
+        variants
+            .iter()
+            .filter(|one| *is_for_sale && one.available > 0)
+            .map(|one| (&one.sku, label(one))),
     );
     let add = match available.is_empty() {
         true => Block::Notice("This product cannot be ordered now.".into()),
@@ -163,41 +247,73 @@ fn buying(
             Block::Form(Form::post("/cart/add", fields, "Add to cart"))
         }
     };
-    vec![add, Block::Form(Form::post("/cart/wish", [id], "Add to wish list"))]
+    vec![
+        add,
+        Block::Form(Form::post("/cart/wish", [id], "Add to wish list")),
+    ]
 }
 
 pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
     let offer = offer(visit, id).await?;
-    let (product, details, path) = (&offer.product, &offer.product.details, format!("/mall/products/{id}"));
+    let (product, details, path) = (
+        &offer.product,
+        &offer.product.details,
+        format!("/mall/products/{id}"),
+    );
     let category = Params::default().url("/mall", &[("category", &details.category)]);
     let mut facts = vec![
         ("shop", frame::shop(visit, &product.merchant)),
         ("category", words(&details.category).link(category)),
         ("rating", rating(product.ratings)),
-        ("return_period", Cell::new(tr!("{} days", details.return_days), details.return_days)),
+        (
+            "return_period",
+            Cell::new(tr!("{} days", details.return_days), details.return_days),
+        ),
     ];
     if let Some(Shop { terms, ratings, .. }) = visit.mall(Query::Shop(product.merchant)).await? {
         facts.push(("shop_rating", rating(ratings)));
-        facts
-            .extend((terms.earn > 0).then(|| {
-                ("earned_per_point", Cell::text(visit.names.points(&product.merchant, terms.earn)))
-            }));
-        let own = visit.viewer.accounts.first().filter(|_| terms.referral_bps > 0);
-        let text =
-            tr!("Earn {} of each order through this link", crate::words::percent(terms.referral_bps.into()));
-        facts
-            .extend(own.map(|own| ("referral", cells::link(&text, format!("{path}?ref={}", own.address())))));
+        facts.extend((terms.earn > 0).then(|| {
+            (
+                "earned_per_point",
+                Cell::text(visit.names.points(&product.merchant, terms.earn)),
+            )
+        }));
+        let own = visit
+            .viewer
+            .accounts
+            .first()
+            .filter(|_| terms.referral_bps > 0);
+        let text = tr!(
+            "Earn {} of each order through this link",
+            crate::words::percent(terms.referral_bps.into())
+        );
+        facts.extend(own.map(|own| {
+            (
+                "referral",
+                cells::link(&text, format!("{path}?ref={}", own.address())),
+            )
+        }));
     }
     let images = (0..details.images.len())
         .filter(|_| visit.site.store.is_some())
         .map(|index| format!("{path}/images/{index}"));
-    let mut about = vec![Block::Images(details.name.clone(), images.collect()), Block::Facts(facts)];
-    let attributes = details.attributes.iter().map(|one| [words(&one.name), words(&one.value)]);
+    let mut about = vec![
+        Block::Images(details.name.clone(), images.collect()),
+        Block::Facts(facts),
+    ];
+    let attributes = details
+        .attributes
+        .iter()
+        .map(|one| [words(&one.name), words(&one.value)]);
     about.extend(
         (!details.attributes.is_empty())
             .then(|| Block::table(("attributes", ""), ["attribute", "value"], attributes)),
     );
-    let pricing = visit.site.chain.pricing(product.merchant, product.skus.clone()).await?;
+    let pricing = visit
+        .site
+        .chain
+        .pricing(product.merchant, product.skus.clone())
+        .await?;
     let variants = offer.variants.iter().zip(pricing).map(|(one, pricing)| {
         let sale = pricing.and_then(|pricing| {
             Some(tr!(
@@ -206,15 +322,32 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
                 wmall_pages::show_time(pricing.sale_at(now_ms())?.until_ms)
             ))
         });
-        let service =
-            pricing.filter(|pricing| pricing.is_service).map(|_| tr!("A service, with no delivery"));
+        let service = pricing
+            .filter(|pricing| pricing.is_service)
+            .map(|_| tr!("A service, with no delivery"));
         let note = words(Vec::from_iter(sale.into_iter().chain(service)).join("; "));
-        let limit = one.limit.map_or_else(cells::none, |limit| count(limit.into()));
-        [words(&one.sku), words(&one.name), cells::point(one.price), count(one.available), limit, note]
+        let limit = one
+            .limit
+            .map_or_else(cells::none, |limit| count(limit.into()));
+        [
+            words(&one.sku),
+            words(&one.name),
+            cells::point(one.price),
+            count(one.available),
+            limit,
+            note,
+        ]
     });
     let variants = Block::table(
         ("variants", "The merchant has delisted this product."),
-        ["sku", "variant", "price", "available", "limit_per_buyer", "note"],
+        [
+            "sku",
+            "variant",
+            "price",
+            "available",
+            "limit_per_buyer",
+            "note",
+        ],
         variants,
     );
     let mut page = start(visit, verbatim(&details.name))
@@ -229,12 +362,16 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
     }
     let ids = visit.site.bought_together(product).await;
     let mut others =
-        futures_util::future::try_join_all(ids.into_iter().map(|id| self::offer(visit, id))).await?;
+        futures_util::future::try_join_all(ids.into_iter().map(|id| self::offer(visit, id)))
+            .await?;
     others.retain(|other| other.is_for_sale);
     Ok(if others.is_empty() {
         page
     } else {
-        page.section("Often bought together", [cards(visit, ("bought_together", ""), &others, query)])
+        page.section(
+            "Often bought together",
+            [cards(visit, ("bought_together", ""), &others, query)],
+        )
     })
 }
 
@@ -244,7 +381,15 @@ async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Res
         frame::credit(visit.mall(Query::ShopRating(merchant)).await?),
         super::selling::buyers(visit, &policy).await?,
     ];
-    let write =
-        visit.can_sign.then(|| ("write_to_the_shop", format!("/messages?with={}", merchant.address())));
-    Ok([Block::Facts(facts), super::selling::methods(&policy), Block::Links(write.into_iter().collect())])
+    let write = visit.can_sign.then(|| {
+        (
+            "write_to_the_shop",
+            format!("/messages?with={}", merchant.address()),
+        )
+    });
+    Ok([
+        Block::Facts(facts),
+        super::selling::methods(&policy),
+        Block::Links(write.into_iter().collect()),
+    ])
 }

@@ -17,15 +17,24 @@ use crate::wallet::dialog::{Dialog, Input, Intent, Step};
 
 /// The names of a ballot's fields.
 const CHOICES: [&str; gov::MAX_SEATS] = [
-    "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9", "c10", "c11", "c12", "c13", "c14", "c15", "c16",
-    "c17", "c18", "c19", "c20", "c21",
+    "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9", "c10", "c11", "c12", "c13", "c14", "c15",
+    "c16", "c17", "c18", "c19", "c20", "c21",
 ];
 
-async fn place(form: &mut Dialog<'_>, side: Side, title: &'static str, about: &'static str) -> Step {
+async fn place(
+    form: &mut Dialog<'_>,
+    side: Side,
+    title: &'static str,
+    about: &'static str,
+) -> Step {
     let names = &form.visit.names;
     let traded = names.wmall().into_iter().chain(form.points());
     let fields = [
-        Field::select("asset", "Asset", traded.map(|asset| (names.key(asset), names.key(asset)))),
+        Field::select(
+            "asset",
+            "Asset",
+            traded.map(|asset| (names.key(asset), names.key(asset))),
+        ),
         number("amount", "Amount"),
         number("price", "Limit price in POINT")
             .hint("For one WMALL or one point. The auction's price may be better."),
@@ -34,69 +43,138 @@ async fn place(form: &mut Dialog<'_>, side: Side, title: &'static str, about: &'
     let [asset, amount, price, days] = form.ask(title, about, fields)?;
     let info = form.chain.asset_by_symbol(asset.text()).await?;
     let units = amount.units(info.asset.decimals)?;
-    let terms = Terms { asset: info.id, side, units, price: price.units(PRICE_DECIMALS)?, commission: None };
+    let terms = Terms {
+        asset: info.id,
+        side,
+        units,
+        price: price.units(PRICE_DECIMALS)?,
+        commission: None,
+    };
     Ok(Intent::Act(
-        market::Act::Place { terms, valid_for_ms: days.days()?, reference: form.reference() }.body(),
+        market::Act::Place {
+            terms,
+            valid_for_ms: days.days()?,
+            reference: form.reference(),
+        }
+        .body(),
     ))
 }
 
 pub(super) async fn claim_dividends(form: &mut Dialog<'_>) -> Step {
-    let [] = form.ask("Claim dividends", "They are paid to your account in POINT.", [])?;
+    let [] = form.ask(
+        "Claim dividends",
+        "They are paid to your account in POINT.",
+        [],
+    )?;
     Ok(Intent::Act(equity::Act::Claim.body()))
 }
 
 pub(super) async fn claim_rewards(form: &mut Dialog<'_>) -> Step {
-    let [] = form.ask("Claim rewards", "Rewards for trade and storage are paid in POINT.", [])?;
+    let [] = form.ask(
+        "Claim rewards",
+        "Rewards for trade and storage are paid in POINT.",
+        [],
+    )?;
     Ok(Intent::Act(rewards::Act::Claim.body()))
 }
 
 pub(super) async fn buy(form: &mut Dialog<'_>) -> Step {
-    place(form, Side::Buy, "Buy", "The POINT is held until the order trades or expires.").await
+    place(
+        form,
+        Side::Buy,
+        "Buy",
+        "The POINT is held until the order trades or expires.",
+    )
+    .await
 }
 
 pub(super) async fn sell(form: &mut Dialog<'_>) -> Step {
-    let about = "The amount is held until the order trades or expires, and earns no dividends meanwhile.";
+    let about =
+        "The amount is held until the order trades or expires, and earns no dividends meanwhile.";
     place(form, Side::Sell, "Sell", about).await
 }
 
 pub(super) async fn cancel_order(form: &mut Dialog<'_>) -> Step {
-    let [order] =
-        form.ask("Cancel an order", "What has not traded returns to you.", [number("order", "Order")])?;
-    Ok(Intent::Act(market::Act::Cancel { order: order.get()? }.body()))
+    let [order] = form.ask(
+        "Cancel an order",
+        "What has not traded returns to you.",
+        [number("order", "Order")],
+    )?;
+    Ok(Intent::Act(
+        market::Act::Cancel {
+            order: order.get()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn trade_with_treasury(form: &mut Dialog<'_>) -> Step {
-    let side = Field::select("side", "Trade", [("buy", "Buy WMALL"), ("sell", "Sell WMALL")]);
-    let [side, amount] =
-        form.ask("Trade with the treasury", "", [side, number("amount", "Amount in WMALL")])?;
+    let side = Field::select(
+        "side",
+        "Trade",
+        [("buy", "Buy WMALL"), ("sell", "Sell WMALL")],
+    );
+    let [side, amount] = form.ask(
+        "Trade with the treasury",
+        "",
+        [side, number("amount", "Amount in WMALL")],
+    )?;
     let trade = Trade::Treasury(side.choice()?);
     let units = amount.units(WMALL_DECIMALS)?;
-    Ok(Intent::Act(trade.body(units, form.chain.price(trade, units).await?, form.reference())))
+    Ok(Intent::Act(trade.body(
+        units,
+        form.chain.price(trade, units).await?,
+        form.reference(),
+    )))
 }
 
 pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> Step {
     let about = "Locked WMALL gives voting weight, and still earns dividends. If you lower the total, the difference \
                  returns after some weeks.";
-    let [amount] = form.ask("Lock WMALL", about, [number("amount", "Total to keep locked")])?;
-    Ok(Intent::Act(gov::Act::Lock { units: amount.units(WMALL_DECIMALS)? }.body()))
+    let [amount] = form.ask(
+        "Lock WMALL",
+        about,
+        [number("amount", "Total to keep locked")],
+    )?;
+    Ok(Intent::Act(
+        gov::Act::Lock {
+            units: amount.units(WMALL_DECIMALS)?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn elect(form: &mut Dialog<'_>) -> Step {
-    let all = form.chain.association().await?.contenders.into_iter().filter_map(|one| one.candidate);
+    let all = form
+        .chain
+        .association()
+        .await?
+        .contenders
+        .into_iter()
+        .filter_map(|one| one.candidate);
     let all = all
         .filter(|one| !one.is_retiring)
         .map(|one| (one.member.address(), form.visit.names.who(&one.member)));
     let options = Vec::from_iter([(String::new(), "None".into())].into_iter().chain(all));
     let field = |name| form.field(Field::select(name, "Candidate", options.clone()).optional());
     let choices = Vec::from_iter(CHOICES.into_iter().take(options.len() - 1).map(field));
-    let about = "Each candidate that you choose gets your whole weight. This replaces your earlier ballot.";
+    let about =
+        "Each candidate that you choose gets your whole weight. This replaces your earlier ballot.";
     let [] = form.ask("Vote in the election", about, [])?;
-    let chosen: BTreeSet<_> =
-        choices.into_iter().filter_map(Input::filled).map(Input::get).collect::<Result<_>>()?;
+    let chosen: BTreeSet<_> = choices
+        .into_iter()
+        .filter_map(Input::filled)
+        .map(Input::get)
+        .collect::<Result<_>>()?;
     if chosen.is_empty() {
         return Err(invalid("choose at least one candidate").into());
     }
-    Ok(Intent::Act(gov::Act::Elect { candidates: Vec::from_iter(chosen) }.body()))
+    Ok(Intent::Act(
+        gov::Act::Elect {
+            candidates: Vec::from_iter(chosen),
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn stand_for_election(form: &mut Dialog<'_>) -> Step {
@@ -107,15 +185,28 @@ pub(super) async fn stand_for_election(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn retire(form: &mut Dialog<'_>) -> Step {
-    let [] = form.ask("Retire", "You withdraw as a candidate, and give up your seat.", [])?;
+    let [] = form.ask(
+        "Retire",
+        "You withdraw as a candidate, and give up your seat.",
+        [],
+    )?;
     Ok(Intent::Act(gov::Act::Retire.body()))
 }
 
 pub(super) async fn propose(form: &mut Dialog<'_>) -> Step {
-    let decision = file("Decision file").optional().hint("Without one, the proposal is plain text.");
-    let fields = [text("title", "Title"), Field::new("textarea", "text", "Reasons").optional(), decision];
-    let [title, reasons, decision] =
-        form.ask("Propose", "The deposit returns to you if enough members vote.", fields)?;
+    let decision = file("Decision file")
+        .optional()
+        .hint("Without one, the proposal is plain text.");
+    let fields = [
+        text("title", "Title"),
+        Field::new("textarea", "text", "Reasons").optional(),
+        decision,
+    ];
+    let [title, reasons, decision] = form.ask(
+        "Propose",
+        "The deposit returns to you if enough members vote.",
+        fields,
+    )?;
     let decisions = match decode::<Transaction>(&decision.file()) {
         Ok(decision) => vec![decision.unsigned.body],
         Err(_) if decision.file().is_empty() => Vec::new(),
@@ -126,16 +217,38 @@ pub(super) async fn propose(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn vote(form: &mut Dialog<'_>) -> Step {
-    let choice = Field::select("choice", "Your vote", [("true", "For"), ("false", "Against")]);
-    let [proposal, choice] =
-        form.ask("Vote", "This replaces your earlier vote.", [number("proposal", "Proposal"), choice])?;
-    Ok(Intent::Act(gov::Act::Vote { proposal: proposal.get()?, approves: choice.get()? }.body()))
+    let choice = Field::select(
+        "choice",
+        "Your vote",
+        [("true", "For"), ("false", "Against")],
+    );
+    let [proposal, choice] = form.ask(
+        "Vote",
+        "This replaces your earlier vote.",
+        [number("proposal", "Proposal"), choice],
+    )?;
+    Ok(Intent::Act(
+        gov::Act::Vote {
+            proposal: proposal.get()?,
+            approves: choice.get()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn cast_ballot(form: &mut Dialog<'_>) -> Step {
     let ballot = text("ballot", "Ballot")
         .hint("For ranked choice, list the options' numbers with the best first, such as 2,1.");
-    let [proposal, ballot] =
-        form.ask("Vote", "This replaces your earlier vote.", [number("proposal", "Proposal"), ballot])?;
-    Ok(Intent::Act(gov::Act::Cast { proposal: proposal.get()?, ballot: ballot.text().into() }.body()))
+    let [proposal, ballot] = form.ask(
+        "Vote",
+        "This replaces your earlier vote.",
+        [number("proposal", "Proposal"), ballot],
+    )?;
+    Ok(Intent::Act(
+        gov::Act::Cast {
+            proposal: proposal.get()?,
+            ballot: ballot.text().into(),
+        }
+        .body(),
+    ))
 }

@@ -18,28 +18,62 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
     let contract = form.chain.contract(form.hidden("contract")?).await?;
     let names = &form.visit.names;
     let fields = [
-        Field::select("method", "Method", contract.methods.iter().map(|name| (name, verbatim(name)))),
-        Field::new("textarea", "arguments", "Arguments").optional().hint("One per line."),
+        Field::select(
+            "method",
+            "Method",
+            contract.methods.iter().map(|name| (name, verbatim(name))),
+        ),
+        Field::new("textarea", "arguments", "Arguments")
+            .optional()
+            .hint("One per line."),
         number("amount", "Amount").optional(),
         Field::select(
             "asset",
             "Asset",
-            form.assets(names.point().into_iter().chain(names.wmall()).chain(form.points()).collect()),
+            form.assets(
+                names
+                    .point()
+                    .into_iter()
+                    .chain(names.wmall())
+                    .chain(form.points())
+                    .collect(),
+            ),
         )
         .optional(),
     ];
-    let [method, arguments, amount, asset] =
-        form.ask("Call contract", "The contract can take only the amount that you enter.", fields)?;
+    let [method, arguments, amount, asset] = form.ask(
+        "Call contract",
+        "The contract can take only the amount that you enter.",
+        fields,
+    )?;
     let mut funds = None;
     if let Some(amount) = amount.filled() {
         let info = form.chain.asset_by_symbol(asset.text()).await?;
-        funds = Some(Funds { asset: info.id, units: amount.units(info.asset.decimals)? });
+        funds = Some(Funds {
+            asset: info.id,
+            units: amount.units(info.asset.decimals)?,
+        });
     }
-    let arguments =
-        arguments.text().lines().map(str::trim).filter(|line| !line.is_empty()).map(Into::into).collect();
-    let call = Call { contract: contract.id, method: method.text().into(), arguments, funds };
-    form.facts.push(("owner", form.visit.account(&contract.owner)));
-    Ok(Intent::Act(form.chain.contract_call(call, form.key.account(), form.reference()).await?))
+    let arguments = arguments
+        .text()
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .map(Into::into)
+        .collect();
+    let call = Call {
+        contract: contract.id,
+        method: method.text().into(),
+        arguments,
+        funds,
+    };
+    form.facts
+        .push(("owner", form.visit.account(&contract.owner)));
+    Ok(Intent::Act(
+        form.chain
+            .contract_call(call, form.key.account(), form.reference())
+            .await?,
+    ))
 }
 
 fn evm_address() -> Field {
@@ -48,8 +82,11 @@ fn evm_address() -> Field {
 
 pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> Step {
     let about = "If no relay mints the tokens within six hours, the WMALL returns to you.";
-    let [to, amount] =
-        form.ask("Send to the EVM chain", about, [evm_address(), number("amount", "Amount in WMALL")])?;
+    let [to, amount] = form.ask(
+        "Send to the EVM chain",
+        about,
+        [evm_address(), number("amount", "Amount in WMALL")],
+    )?;
     Ok(Intent::Act(
         evm::Act::Send {
             to: to.get()?,
@@ -62,17 +99,29 @@ pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
-    let all: Overview = form.visit.query("evm", json!({ "overview": { "at_ms": 0 } })).await?;
-    let gateways = all
-        .vaults
-        .iter()
-        .map(|vault| (vault.gateway.address(), verbatim(&form.visit.names.who(&vault.gateway))));
-    let fields =
-        [Field::select("gateway", "Gateway", gateways), evm_address(), number("amount", "Amount in POINT")];
-    let about = "The gateway pays at its vault's fixed price. If it declines, the POINT returns to you.";
+    let all: Overview = form
+        .visit
+        .query("evm", json!({ "overview": { "at_ms": 0 } }))
+        .await?;
+    let gateways = all.vaults.iter().map(|vault| {
+        (
+            vault.gateway.address(),
+            verbatim(&form.visit.names.who(&vault.gateway)),
+        )
+    });
+    let fields = [
+        Field::select("gateway", "Gateway", gateways),
+        evm_address(),
+        number("amount", "Amount in POINT"),
+    ];
+    let about =
+        "The gateway pays at its vault's fixed price. If it declines, the POINT returns to you.";
     let [gateway, to, amount] = form.ask("Withdraw stablecoin", about, fields)?;
     let units = amount.point()?;
-    form.facts.push(("withdrawal_fee", cells::point(form.chain.withdrawal_fee(units).await?)));
+    form.facts.push((
+        "withdrawal_fee",
+        cells::point(form.chain.withdrawal_fee(units).await?),
+    ));
     let account = gateway.get()?;
     let quote = all
         .vaults
@@ -81,14 +130,28 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
         .ok_or_else(|| invalid("the gateway has no stablecoin vault"))?
         .quote;
     if units < quote.minimum {
-        return Err(invalid(tr!("this gateway pays out at least {}", names::point(quote.minimum))).into());
+        return Err(invalid(tr!(
+            "this gateway pays out at least {}",
+            names::point(quote.minimum)
+        ))
+        .into());
     }
     let to = to.get()?;
     form.facts.extend([
         ("to", cells::id(to)),
         ("coin", cells::id(quote.coin)),
-        ("coins_per_point", cells::words(names::grouped(quote.price, quote.decimals))),
+        (
+            "coins_per_point",
+            cells::words(names::grouped(quote.price, quote.decimals)),
+        ),
     ]);
     let reference = withdrawal_reference(to, &form.reference());
-    Ok(Intent::Act(reserve::Act::Withdraw { gateway: account, units, reference }.body()))
+    Ok(Intent::Act(
+        reserve::Act::Withdraw {
+            gateway: account,
+            units,
+            reference,
+        }
+        .body(),
+    ))
 }

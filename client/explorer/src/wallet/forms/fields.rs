@@ -30,15 +30,26 @@ pub(super) fn file(label: &'static str) -> Field {
 }
 
 pub(super) fn reference() -> Field {
-    text("reference", "Reference").optional().hint("An order or receipt number. Each counts once.")
+    text("reference", "Reference")
+        .optional()
+        .hint("An order or receipt number. Each counts once.")
 }
 
 /// The fields for [`file_options`].
 pub(super) fn file_format() -> [Field; 3] {
-    let marks = [("", "Detect"), ("point", "Point: 1,234.50"), ("comma", "Comma: 1.234,50")];
-    let encoding =
-        text("encoding", "Encoding").optional().hint("Such as utf-8, gbk or big5. It is usually detected.");
-    [Field::select("decimal", "Decimal mark", marks), encoding, text("sheet", "Sheet").optional()]
+    let marks = [
+        ("", "Detect"),
+        ("point", "Point: 1,234.50"),
+        ("comma", "Comma: 1.234,50"),
+    ];
+    let encoding = text("encoding", "Encoding")
+        .optional()
+        .hint("Such as utf-8, gbk or big5. It is usually detected.");
+    [
+        Field::select("decimal", "Decimal mark", marks),
+        encoding,
+        text("sheet", "Sheet").optional(),
+    ]
 }
 
 pub(super) fn file_options([decimal, encoding, sheet]: [Input<'_>; 3]) -> Result<FileOptions> {
@@ -52,7 +63,13 @@ pub(super) fn file_options([decimal, encoding, sheet]: [Input<'_>; 3]) -> Result
 impl Dialog<'_> {
     /// Returns all merchants' points.
     pub(super) fn points(&self) -> Vec<AssetId> {
-        let mut all = Vec::from_iter(self.visit.names.programs.values().map(|program| program.asset));
+        let mut all = Vec::from_iter(
+            self.visit
+                .names
+                .programs
+                .values()
+                .map(|program| program.asset),
+        );
         all.sort();
         all
     }
@@ -60,7 +77,9 @@ impl Dialog<'_> {
     pub(super) fn assets(&self, all: Vec<AssetId>) -> Options {
         let names = &self.visit.names;
         let option = |id| match (names.key(id), names.assets.get(&id)) {
-            (key, Some(asset)) if asset.name != key => (key.clone(), format!("{key} ({})", asset.name)),
+            (key, Some(asset)) if asset.name != key => {
+                (key.clone(), format!("{key} ({})", asset.name))
+            }
             (key, _) => (key.clone(), key),
         };
         all.into_iter().map(option).collect()
@@ -68,9 +87,17 @@ impl Dialog<'_> {
 
     /// Returns the wallet's balances of these assets, with the zeros last.
     pub(super) async fn balances(&self, all: Vec<AssetId>) -> Result<Vec<(AssetId, u64)>> {
-        let holdings = self.visit.rpc.account(self.key.account().into(), None).await?.holdings;
+        let holdings = self
+            .visit
+            .rpc
+            .account(self.key.account().into(), None)
+            .await?
+            .holdings;
         let balance = |asset: AssetId| {
-            holdings.iter().find(|held| held.asset == asset.0).map_or(0, |held| held.balance)
+            holdings
+                .iter()
+                .find(|held| held.asset == asset.0)
+                .map_or(0, |held| held.balance)
         };
         let mut all = Vec::from_iter(all.into_iter().map(|asset| (asset, balance(asset))));
         all.sort_by_key(|(_, units)| *units == 0);
@@ -80,7 +107,14 @@ impl Dialog<'_> {
     pub(super) async fn owned(&self, all: Vec<AssetId>) -> Result<Options> {
         let names = &self.visit.names;
         let option = |(asset, units)| {
-            (names.key(asset), tr!("{} (you have {})", names.key(asset), names.amount(asset, units)))
+            (
+                names.key(asset),
+                tr!(
+                    "{} (you have {})",
+                    names.key(asset),
+                    names.amount(asset, units)
+                ),
+            )
         };
         Ok(self.balances(all).await?.into_iter().map(option).collect())
     }
@@ -91,13 +125,22 @@ impl Dialog<'_> {
         all.filter(|member| {
             role.is_none_or(|role| member.roles.contains(&role) && member.status == Status::Active)
         })
-        .map(|member| (member.account.address(), crate::language::verbatim(&member.name)))
+        .map(|member| {
+            (
+                member.account.address(),
+                crate::language::verbatim(&member.name),
+            )
+        })
         .collect()
     }
 
     /// Looks up points by their symbol, with a proof.
     pub(super) async fn program(&self, symbol: Input<'_>) -> Result<Program> {
-        let merchant = self.chain.merchant_by_symbol(symbol.text()).await.map_err(mistyped)?;
+        let merchant = self
+            .chain
+            .merchant_by_symbol(symbol.text())
+            .await
+            .map_err(mistyped)?;
         Ok(self.chain.points(&merchant).await?)
     }
 }

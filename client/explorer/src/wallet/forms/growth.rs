@@ -14,7 +14,12 @@ use crate::wallet::dialog::{Dialog, Intent, Step};
 pub(super) async fn accept_invitation(form: &mut Dialog<'_>) -> Step {
     let about = "Its sender earns from your orders and fees, and so can estimate them. This costs you nothing, and cannot be changed.";
     let [link] = form.ask("Accept invitation", about, [text("by", "Link or address")])?;
-    Ok(Intent::Act(Act::Accept { referrer: parse_invitation(link.text()).map_err(invalid)? }.body()))
+    Ok(Intent::Act(
+        Act::Accept {
+            referrer: parse_invitation(link.text()).map_err(invalid)?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn claim_wmall(form: &mut Dialog<'_>) -> Step {
@@ -43,24 +48,41 @@ pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> Step {
-    let pool = Field::select("pool", "Allocation", [("community", "community"), ("marketing", "marketing")]);
+    let pool = Field::select(
+        "pool",
+        "Allocation",
+        [("community", "community"), ("marketing", "marketing")],
+    );
     let amount = number("amount", "Amount in WMALL")
         .optional()
         .hint("Without one, you take back what exceeds the budget.");
-    let [pool, amount] =
-        form.ask("Fund rewards", "Only the beneficiary of the allocation can do this.", [pool, amount])?;
+    let [pool, amount] = form.ask(
+        "Fund rewards",
+        "Only the beneficiary of the allocation can do this.",
+        [pool, amount],
+    )?;
     let pool = pool.choice()?;
-    let units = amount.filled().map(|amount| amount.units(WMALL_DECIMALS)).transpose()?;
+    let units = amount
+        .filled()
+        .map(|amount| amount.units(WMALL_DECIMALS))
+        .transpose()?;
     Ok(Intent::Act(
         units
-            .map_or(Act::Reclaim { pool }, |units| Act::Fund { pool, units, reference: form.reference() })
+            .map_or(Act::Reclaim { pool }, |units| Act::Fund {
+                pool,
+                units,
+                reference: form.reference(),
+            })
             .body(),
     ))
 }
 
 pub(super) async fn turn_on_messages(form: &mut Dialog<'_>) -> Step {
-    let [] =
-        form.ask("Turn on messages", "This publishes the key to which others encrypt their messages.", [])?;
+    let [] = form.ask(
+        "Turn on messages",
+        "This publishes the key to which others encrypt their messages.",
+        [],
+    )?;
     Ok(Intent::Act(Mailbox::registration(form.key)))
 }
 
@@ -68,11 +90,21 @@ pub(super) async fn admit_data_provider(form: &mut Dialog<'_>) -> Step {
     let change = Field::select(
         "is_admitted",
         "Change",
-        [("true", "Admit data provider"), ("false", "End the admission")],
+        [
+            ("true", "Admit data provider"),
+            ("false", "End the admission"),
+        ],
     );
-    let fields = [Field::select("account", "Account", form.members(None)), change];
+    let fields = [
+        Field::select("account", "Account", form.members(None)),
+        change,
+    ];
     let [account, is_admitted] = form.ask("Admit data provider", "", fields)?;
     Ok(Intent::Decide(
-        members::Act::SetDataProvider { account: account.get()?, is_admitted: is_admitted.get()? }.body(),
+        members::Act::SetDataProvider {
+            account: account.get()?,
+            is_admitted: is_admitted.get()?,
+        }
+        .body(),
     ))
 }

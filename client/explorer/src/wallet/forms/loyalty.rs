@@ -23,10 +23,18 @@ use crate::wallet::mall::import::findings;
 
 /// Returns the merchant that the URL names, or else the caller's first.
 fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
-    let first = form.visit.merchants().next().copied().unwrap_or(form.key.account());
-    let merchant = form.field(Field::new("hidden", "merchant", "").value(first.address())).optional()?;
+    let first = form
+        .visit
+        .merchants()
+        .next()
+        .copied()
+        .unwrap_or(form.key.account());
+    let merchant = form
+        .field(Field::new("hidden", "merchant", "").value(first.address()))
+        .optional()?;
     let merchant = merchant.or(form.visit.merchants().next().copied());
-    form.visit.require(merchant.map_or(Audience::Auditors, Audience::Account))?;
+    form.visit
+        .require(merchant.map_or(Audience::Auditors, Audience::Account))?;
     Ok(merchant.unwrap_or(first))
 }
 
@@ -39,11 +47,19 @@ fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
         "only the merchant's own key manages its staff and its return period",
         "Open the wallet with that key.",
     );
-    if merchant(form)? == form.key.account() { Ok(()) } else { Err(denied) }
+    if merchant(form)? == form.key.account() {
+        Ok(())
+    } else {
+        Err(denied)
+    }
 }
 
 fn secret_of(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
-    let mut known = form.member_secret.cloned().into_iter().chain([MemberSecret::of(form.key)]);
+    let mut known = form
+        .member_secret
+        .cloned()
+        .into_iter()
+        .chain([MemberSecret::of(form.key)]);
     let hint = "Get the file of wmall points secret from the merchant, and open the wallet with --member-secret FILE.";
     known
         .find(|secret| secret.fingerprint() == program.fingerprint)
@@ -63,8 +79,13 @@ fn receipt(label: &'static str) -> Field {
 }
 
 fn record(merchant: AccountId, reference: Input<'_>, change: Change) -> Step {
-    let entries = vec![Entry { reference: reference.get()?, change }];
-    Ok(Intent::Act(points::Act::Record { merchant, entries }.body()))
+    let entries = vec![Entry {
+        reference: reference.get()?,
+        change,
+    }];
+    Ok(Intent::Act(
+        points::Act::Record { merchant, entries }.body(),
+    ))
 }
 
 pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
@@ -72,30 +93,51 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
     let fields = [
         Field::select("from", "From", form.owned(tradable.clone()).await?),
         Field::select("to", "To", form.assets(tradable).into_iter().rev()),
-        number("amount", "Points").hint("The points to give. If you give POINT, the points to get."),
+        number("amount", "Points")
+            .hint("The points to give. If you give POINT, the points to get."),
     ];
     let about = "Trade points at their merchants' rates. The result may be up to 0.5% worse than the quote.";
     let [from, to, amount] = form.ask("Convert", about, fields)?;
     let point = form.chain.table_entry(&POINT, &()).await?;
     let mut sides = [None, None];
     for (side, symbol) in sides.iter_mut().zip([from, to]) {
-        if Some(form.chain.asset_by_symbol(symbol.text()).await.map_err(mistyped)?.id) != point {
+        if Some(
+            form.chain
+                .asset_by_symbol(symbol.text())
+                .await
+                .map_err(mistyped)?
+                .id,
+        ) != point
+        {
             *side = Some(form.program(symbol).await?);
         }
     }
     let (trade, counted) = match sides {
         [Some(from), None] => (Trade::Sell(from.merchant), from),
         [None, Some(to)] => (Trade::Buy(to.merchant), to),
-        [Some(from), Some(to)] if from != to => {
-            (Trade::Convert { from: from.merchant, to: to.merchant }, from)
-        }
+        [Some(from), Some(to)] if from != to => (
+            Trade::Convert {
+                from: from.merchant,
+                to: to.merchant,
+            },
+            from,
+        ),
         _ => return Err(invalid("choose two different assets").into()),
     };
     let units = amount.units(counted.decimals)?;
     let quote = form.chain.price(trade, units).await.map_err(mistyped)?;
-    let in_points = sides[0].and(sides[1]).map(|to| form.visit.names.amount_cell(to.asset, quote));
-    form.facts.push(("current_quote", in_points.unwrap_or_else(|| cells::point(quote))));
-    Ok(Intent::Act(trade.body(units, trade.limit(quote, DEFAULT_SLIPPAGE_BPS), form.reference())))
+    let in_points = sides[0]
+        .and(sides[1])
+        .map(|to| form.visit.names.amount_cell(to.asset, quote));
+    form.facts.push((
+        "current_quote",
+        in_points.unwrap_or_else(|| cells::point(quote)),
+    ));
+    Ok(Intent::Act(trade.body(
+        units,
+        trade.limit(quote, DEFAULT_SLIPPAGE_BPS),
+        form.reference(),
+    )))
 }
 
 pub(super) async fn redeem(form: &mut Dialog<'_>) -> Step {
@@ -103,58 +145,120 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> Step {
     let fields = [asset, number("amount", "Amount"), reference()];
     let [asset, amount, reference] =
         form.ask("Redeem", "Spend points on goods at their merchant.", fields)?;
-    let Program { merchant, decimals, .. } = form.program(asset).await?;
+    let Program {
+        merchant, decimals, ..
+    } = form.program(asset).await?;
     let units = amount.units(decimals)?;
-    Ok(Intent::Act(points::Act::Redeem { merchant, units, reference: reference.or_new_reference() }.body()))
+    Ok(Intent::Act(
+        points::Act::Redeem {
+            merchant,
+            units,
+            reference: reference.or_new_reference(),
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn withdraw(form: &mut Dialog<'_>) -> Step {
-    let code = "The code that the gateway gave you for this withdrawal. Each withdrawal needs a new one.";
+    let code =
+        "The code that the gateway gave you for this withdrawal. Each withdrawal needs a new one.";
     let gateway = Field::select("gateway", "Gateway", form.members(Some(Role::Gateway)));
-    let fields = [gateway, number("amount", "Amount in POINT"), reference().hint(code)];
-    let about =
-        "Ask a gateway to pay out POINT as money. If it does not pay in time, the POINT returns to you.";
+    let fields = [
+        gateway,
+        number("amount", "Amount in POINT"),
+        reference().hint(code),
+    ];
+    let about = "Ask a gateway to pay out POINT as money. If it does not pay in time, the POINT returns to you.";
     let [gateway, amount, reference] = form.ask("Withdraw", about, fields)?;
     let units = amount.point()?;
     let reference = reference.or_new_reference();
-    form.facts.push(("withdrawal_fee", cells::point(form.chain.withdrawal_fee(units).await?)));
-    Ok(Intent::Act(reserve::Act::Withdraw { gateway: gateway.get()?, units, reference }.body()))
+    form.facts.push((
+        "withdrawal_fee",
+        cells::point(form.chain.withdrawal_fee(units).await?),
+    ));
+    Ok(Intent::Act(
+        reserve::Act::Withdraw {
+            gateway: gateway.get()?,
+            units,
+            reference,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn link_membership(form: &mut Dialog<'_>) -> Step {
     let about = "First give your address to the merchant, who offers you the link. Then the points under your member \
                  number, and all later ones, come to this wallet.";
-    let fields = [Field::select("asset", "Merchant", form.assets(form.points()))];
+    let fields = [Field::select(
+        "asset",
+        "Merchant",
+        form.assets(form.points()),
+    )];
     let [asset] = form.ask("Link a membership", about, fields)?;
-    Ok(Intent::Act(points::Act::AcceptLink { merchant: form.program(asset).await?.merchant }.body()))
+    Ok(Intent::Act(
+        points::Act::AcceptLink {
+            merchant: form.program(asset).await?.merchant,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn award(form: &mut Dialog<'_>) -> Step {
     let program = own_points(form).await?;
     let customer = text("customer", "Customer").hint("A member number, or a wallet's address.");
-    let fields = [customer, number("amount", "Points"), receipt("Receipt number")];
+    let fields = [
+        customer,
+        number("amount", "Points"),
+        receipt("Receipt number"),
+    ];
     let [customer, amount, reference] = form.ask("Award points", "", fields)?;
     // A long text is an address too, whose first letters may have been lost.
-    let customer = match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
-        true => Customer::Account(customer.get()?),
-        false => Customer::Member(member(form, &program, customer)?),
-    };
-    record(program.merchant, reference, Change::Award { customer, units: amount.units(program.decimals)? })
+    let customer =
+        match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
+            true => Customer::Account(customer.get()?),
+            false => Customer::Member(member(form, &program, customer)?),
+        };
+    record(
+        program.merchant,
+        reference,
+        Change::Award {
+            customer,
+            units: amount.units(program.decimals)?,
+        },
+    )
 }
 
 pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
-    let Program { merchant, decimals, .. } = own_points(form).await?;
-    let amount = number("amount", "Points").optional().hint("If empty, all that remain of the sale.");
-    let fields =
-        [text("sale", "Receipt number of the sale"), amount, receipt("Receipt number of the refund")];
-    let [sale, amount, reference] = form.ask("Refund a sale", "Take back the points of a sale.", fields)?;
-    let units = amount.filled().map(|amount| amount.units(decimals)).transpose()?;
+    let Program {
+        merchant, decimals, ..
+    } = own_points(form).await?;
+    let amount = number("amount", "Points")
+        .optional()
+        .hint("If empty, all that remain of the sale.");
+    let fields = [
+        text("sale", "Receipt number of the sale"),
+        amount,
+        receipt("Receipt number of the refund"),
+    ];
+    let [sale, amount, reference] =
+        form.ask("Refund a sale", "Take back the points of a sale.", fields)?;
+    let units = amount
+        .filled()
+        .map(|amount| amount.units(decimals))
+        .transpose()?;
     let sale: String = sale.get()?;
     if units.is_none() {
         let query = json!({ "entry": { "merchant": merchant, "reference": sale } });
         let award = form.chain.query("points", query).await?;
-        let left = award["reversible"].as_str().and_then(|units| units.parse().ok());
-        form.facts.extend(left.map(|left| ("points", Cell::text(form.visit.names.points(&merchant, left)))));
+        let left = award["reversible"]
+            .as_str()
+            .and_then(|units| units.parse().ok());
+        form.facts.extend(left.map(|left| {
+            (
+                "points",
+                Cell::text(form.visit.names.points(&merchant, left)),
+            )
+        }));
     }
     record(merchant, reference, Change::Reverse { sale, units })
 }
@@ -162,10 +266,20 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
 pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
     let program @ Program { merchant, .. } = own_points(form).await?;
     let about = "The customer then chooses \"Link membership\" in the wallet, and gets the number's points.";
-    let fields = [text("customer", "Member number"), address("account", "Customer's address")];
+    let fields = [
+        text("customer", "Member number"),
+        address("account", "Customer's address"),
+    ];
     let [customer, account] = form.ask("Offer a link", about, fields)?;
     let member = member(form, &program, customer)?;
-    Ok(Intent::Act(points::Act::OfferLink { merchant, member, account: account.get()? }.body()))
+    Ok(Intent::Act(
+        points::Act::OfferLink {
+            merchant,
+            member,
+            account: account.get()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
@@ -174,8 +288,12 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
                  before do not count again.";
     let example = "Such as reference=invoice,member=customer,amount=total";
     let [mark, encoding, sheet] = file_format();
-    let tills =
-        [("default", "Any"), ("woocommerce", "WooCommerce"), ("shopify", "Shopify"), ("square", "Square")];
+    let tills = [
+        ("default", "Any"),
+        ("woocommerce", "WooCommerce"),
+        ("shopify", "Shopify"),
+        ("square", "Square"),
+    ];
     let lines = [
         ("", "One row per receipt"),
         ("sum", "Sum: each row is an item"),
@@ -184,7 +302,9 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
     let fields = [
         file("Export"),
         number("per", "Amount that earns one point").value("1.00"),
-        text("columns", "Other column names").optional().hint(example),
+        text("columns", "Other column names")
+            .optional()
+            .hint(example),
         Field::select("profile", "Kind of till", tills),
         Field::select("lines", "Rows of one receipt", lines),
         mark,
@@ -200,10 +320,14 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
     let per = per.get()?;
     options.lines = lines.optional()?;
     options.file = file_options(format)?;
-    options.profile =
-        Profile::built_in(profile.text()).and_then(|text| text.parse().ok()).unwrap_or_default();
+    options.profile = Profile::built_in(profile.text())
+        .and_then(|text| text.parse().ok())
+        .unwrap_or_default();
     let read = tokio::task::spawn_blocking(move || Export::inspect(export, &options, per));
-    let export = read.await.map_err(|why| unavailable("internal", why))?.map_err(invalid_file)?;
+    let export = read
+        .await
+        .map_err(|why| unavailable("internal", why))?
+        .map_err(invalid_file)?;
     let totals = export.totals;
     let fees = form.chain.parameters().await?.fees;
     let fee = match [fees.base, fees.per_byte, fees.per_leaf] {
@@ -216,10 +340,13 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
                 (per_byte, entries * 60),
                 (per_leaf, entries + totals.members),
             ];
-            let units = parts
-                .iter()
-                .fold(0u64, |sum, (price, count)| sum.saturating_add(price.saturating_mul(*count)));
-            tr!("about {}", form.visit.names.amount(AssetId(fees.asset), units))
+            let units = parts.iter().fold(0u64, |sum, (price, count)| {
+                sum.saturating_add(price.saturating_mul(*count))
+            });
+            tr!(
+                "about {}",
+                form.visit.names.amount(AssetId(fees.asset), units)
+            )
         }
     };
     let mut facts = vec![
@@ -239,32 +366,73 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
         totals.reversals,
         form.visit.names.who(&program.merchant)
     );
-    Ok(Intent::Import(Review { summary, facts, plan: Plan::Import(Box::new((export, program, secret))) }))
+    Ok(Intent::Import(Review {
+        summary,
+        facts,
+        plan: Plan::Import(Box::new((export, program, secret))),
+    }))
 }
 
 pub(super) async fn set_rate(form: &mut Dialog<'_>) -> Step {
     let merchant = merchant(form)?;
-    let fields = [number("price", "Price of one point in POINT"), number("days", "Valid for days").value(30)];
-    let [price, days] = form.ask("Set the rate", "A change takes effect after a delay.", fields)?;
+    let fields = [
+        number("price", "Price of one point in POINT"),
+        number("days", "Valid for days").value(30),
+    ];
+    let [price, days] = form.ask(
+        "Set the rate",
+        "A change takes effect after a delay.",
+        fields,
+    )?;
     let price = price.units(exchange::PRICE_DECIMALS)?;
     form.facts.push(("valid_for_days", count(days.get()?)));
-    Ok(Intent::Act(exchange::Act::SetRate { merchant, price, valid_for_ms: days.days()? }.body()))
+    Ok(Intent::Act(
+        exchange::Act::SetRate {
+            merchant,
+            price,
+            valid_for_ms: days.days()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> Step {
     let merchant = merchant(form)?;
     let about = "The POINT comes from this wallet's account.";
-    let [amount] = form.ask("Add to the deposit", about, [number("amount", "Amount in POINT")])?;
+    let [amount] = form.ask(
+        "Add to the deposit",
+        about,
+        [number("amount", "Amount in POINT")],
+    )?;
     let units = amount.point()?;
-    Ok(Intent::Act(settlement::Act::Deposit { merchant, units, reference: form.reference() }.body()))
+    Ok(Intent::Act(
+        settlement::Act::Deposit {
+            merchant,
+            units,
+            reference: form.reference(),
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> Step {
     let merchant = merchant(form)?;
-    let about = "Only the excess over the requirement can be taken. It goes to the merchant's account.";
-    let [amount] = form.ask("Take from the deposit", about, [number("amount", "Amount in POINT")])?;
+    let about =
+        "Only the excess over the requirement can be taken. It goes to the merchant's account.";
+    let [amount] = form.ask(
+        "Take from the deposit",
+        about,
+        [number("amount", "Amount in POINT")],
+    )?;
     let units = amount.point()?;
-    Ok(Intent::Act(settlement::Act::Withdraw { merchant, units, reference: form.reference() }.body()))
+    Ok(Intent::Act(
+        settlement::Act::Withdraw {
+            merchant,
+            units,
+            reference: form.reference(),
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
@@ -275,34 +443,62 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
         ("rates", "Rates: rate and fee mode"),
     ];
     let limit = number("amount", "Daily limit").hint("Points for a till, or POINT for finance.");
-    let fields = [address("account", "Address"), Field::select("right", "Right", rights), limit];
+    let fields = [
+        address("account", "Address"),
+        Field::select("right", "Right", rights),
+        limit,
+    ];
     let about = "All staff can see the merchant's whole account.";
     let [account, right, limit] = form.ask("Add or change staff", about, fields)?;
     let right = right.choice()?;
     let (daily_limit, shown) = if right == Right::Till {
-        let program = form.chain.points(&form.key.account()).await.map_err(mistyped)?;
+        let program = form
+            .chain
+            .points(&form.key.account())
+            .await
+            .map_err(mistyped)?;
         let units = limit.units(program.decimals)?;
         (units, form.visit.names.amount(program.asset, units))
     } else {
         (limit.point()?, point(limit.point()?))
     };
     form.facts.push(("daily_limit", Cell::text(shown)));
-    Ok(Intent::Act(members::Act::Delegate { account: account.get()?, right, daily_limit }.body()))
+    Ok(Intent::Act(
+        members::Act::Delegate {
+            account: account.get()?,
+            right,
+            daily_limit,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> Step {
     require_own_key(form)?;
     let [account] = form.ask("Remove staff", "", [address("account", "Address")])?;
-    Ok(Intent::Act(members::Act::Dismiss { account: account.get()? }.body()))
+    Ok(Intent::Act(
+        members::Act::Dismiss {
+            account: account.get()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn dispute(form: &mut Dialog<'_>) -> Step {
     let merchant = merchant(form)?;
     let fields = [number("period", "Statement"), text("reason", "Reason")];
-    let [period, reason] =
-        form.ask("Dispute a statement", "An arbiter can refund the statement's fee.", fields)?;
+    let [period, reason] = form.ask(
+        "Dispute a statement",
+        "An arbiter can refund the statement's fee.",
+        fields,
+    )?;
     Ok(Intent::Act(
-        settlement::Act::Dispute { merchant, period: period.get()?, reason: reason.get()? }.body(),
+        settlement::Act::Dispute {
+            merchant,
+            period: period.get()?,
+            reason: reason.get()?,
+        }
+        .body(),
     ))
 }
 
@@ -318,23 +514,53 @@ pub(super) async fn rule(form: &mut Dialog<'_>) -> Step {
     let [period, refund, reason] = form.ask("Rule on a dispute", about, fields)?;
     let period = period.get()?;
     let refund = refund.point()?;
-    Ok(Intent::Act(settlement::Act::Rule { merchant, period, refund, reason: reason.get()? }.body()))
+    Ok(Intent::Act(
+        settlement::Act::Rule {
+            merchant,
+            period,
+            refund,
+            reason: reason.get()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> Step {
     let asset = Field::select("asset", "Points", form.assets(form.points()));
-    let fields = [asset, number("amount", "Ceiling in POINT"), number("haircut", "Haircut in percent")];
-    let [asset, ceiling, haircut] =
-        form.ask("List points in the basket", about_decision(form).await?, fields)?;
+    let fields = [
+        asset,
+        number("amount", "Ceiling in POINT"),
+        number("haircut", "Haircut in percent"),
+    ];
+    let [asset, ceiling, haircut] = form.ask(
+        "List points in the basket",
+        about_decision(form).await?,
+        fields,
+    )?;
     let merchant = form.program(asset).await?.merchant;
     let ceiling = ceiling.point()?;
-    Ok(Intent::Decide(reserve::Act::List { merchant, ceiling, haircut_bps: haircut.percent()? }.body()))
+    Ok(Intent::Decide(
+        reserve::Act::List {
+            merchant,
+            ceiling,
+            haircut_bps: haircut.percent()?,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> Step {
     require_own_key(form)?;
-    let about =
-        "Customers cannot spend new points during your return period, so a refund can always take them back.";
-    let [days] = form.ask("Keep awards pending", about, [number("days", "Days").value(14)])?;
-    Ok(Intent::Act(points::Act::SetPending { seconds: days.get::<u32>()?.saturating_mul(86_400) }.body()))
+    let about = "Customers cannot spend new points during your return period, so a refund can always take them back.";
+    let [days] = form.ask(
+        "Keep awards pending",
+        about,
+        [number("days", "Days").value(14)],
+    )?;
+    Ok(Intent::Act(
+        points::Act::SetPending {
+            seconds: days.get::<u32>()?.saturating_mul(86_400),
+        }
+        .body(),
+    ))
 }

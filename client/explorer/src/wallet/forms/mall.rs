@@ -39,13 +39,20 @@ fn bucket() -> Field {
 
 /// Reads lines of `SKU = QUANTITY`.
 pub(super) fn units(text: &str) -> Result<Vec<Units>> {
-    text.lines().filter(|line| !line.trim().is_empty()).map(|line| line.parse().map_err(invalid)).collect()
+    text.lines()
+        .filter(|line| !line.trim().is_empty())
+        .map(|line| line.parse().map_err(invalid))
+        .collect()
 }
 
 fn goods(text: &str) -> Result<Vec<Units>> {
     let all = Vec::from_iter(units(text)?.into_iter().filter(|units| units.quantity > 0));
     // The ledger takes an empty list for everything.
-    if all.is_empty() { Err(invalid("name at least one unit to return")) } else { Ok(all) }
+    if all.is_empty() {
+        Err(invalid("name at least one unit to return"))
+    } else {
+        Ok(all)
+    }
 }
 
 async fn order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
@@ -55,10 +62,22 @@ async fn order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
 fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step) -> Step {
     let order = &details.order;
     let returning = details.charges().pending_refund(&details.lines);
-    form.facts.extend(order.deadline_ms.map(|_| ("in_escrow", cells::point(order.kept()))));
-    form.facts.extend((returning > 0).then(|| ("pending_return", cells::point(returning))));
-    form.facts.extend((!step.note().is_empty()).then(|| ("note", cells::words(step.note()))));
-    Ok(Intent::Act(Act::Update { order: order.id, step }.body()))
+    form.facts.extend(
+        order
+            .deadline_ms
+            .map(|_| ("in_escrow", cells::point(order.kept()))),
+    );
+    form.facts
+        .extend((returning > 0).then(|| ("pending_return", cells::point(returning))));
+    form.facts
+        .extend((!step.note().is_empty()).then(|| ("note", cells::words(step.note()))));
+    Ok(Intent::Act(
+        Act::Update {
+            order: order.id,
+            step,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
@@ -68,26 +87,56 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     let mut choices = wmall_client::Checkout::default();
     let methods = form.chain.shop_policy(&merchant).await?.methods;
     if !methods.is_empty() {
-        let options = methods.iter().map(|one| (&one.name, format!("{}, {}", one.name, point(one.fee))));
-        choices.choices.method = form.field(Field::select("method", "Delivery", options)).text().into();
+        let options = methods
+            .iter()
+            .map(|one| (&one.name, format!("{}, {}", one.name, point(one.fee))));
+        choices.choices.method = form
+            .field(Field::select("method", "Delivery", options))
+            .text()
+            .into();
     }
     if form.visit.has_protocol_4() {
-        choices.choices.coupon = form.field(text("coupon", "Coupon").optional()).text().into();
+        choices.choices.coupon = form
+            .field(text("coupon", "Coupon").optional())
+            .text()
+            .into();
     }
     let address = Field::new("textarea", "address", "Delivery address")
         .optional()
         .hint("It is encrypted to the shop, and never reaches the ledger.");
-    let address = if shop.terms.address_bucket.is_empty() { "" } else { form.field(address).text() };
+    let address = if shop.terms.address_bucket.is_empty() {
+        ""
+    } else {
+        form.field(address).text()
+    };
     let mut owned = form.balances(form.points()).await?;
     owned.retain(|(_, units)| *units > 0);
-    let all = (owned.len() > 1).then(|| (ALL_POINTS.into(), "All my points, and the rest in POINT".into()));
+    let all = (owned.len() > 1).then(|| {
+        (
+            ALL_POINTS.into(),
+            "All my points, and the rest in POINT".into(),
+        )
+    });
     let option = |(asset, units)| {
-        (names.key(asset), tr!("Up to {}, and the rest in POINT", names.amount(asset, units)))
+        (
+            names.key(asset),
+            tr!(
+                "Up to {}, and the rest in POINT",
+                names.amount(asset, units)
+            ),
+        )
     };
-    let options =
-        [(String::new(), "POINT".into())].into_iter().chain(all).chain(owned.iter().copied().map(option));
-    let about = "The payment is held until the order closes, and returns to you if the shop does not ship.";
-    let [pay_with] = form.ask("Checkout", about, [Field::select("pay_with", "Pay with", options)])?;
+    let options = [(String::new(), "POINT".into())]
+        .into_iter()
+        .chain(all)
+        .chain(owned.iter().copied().map(option));
+    let about =
+        "The payment is held until the order closes, and returns to you if the shop does not ship.";
+    let [pay_with] = form.ask(
+        "Checkout",
+        about,
+        [Field::select("pay_with", "Pay with", options)],
+    )?;
 
     let buyer = form.key.account();
     let mut lines = form.carts.current(form.chain, &buyer).await?.lines;
@@ -100,24 +149,48 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     choices.referrer = lines.iter().rev().find_map(|line| line.referrer);
     if pay_with.text() == ALL_POINTS {
         for (asset, units) in owned {
-            let Some(merchant) = names.program_of(asset).map(|program| program.merchant) else { continue };
-            let is_fresh =
-                form.chain.rate(&merchant).await?.is_some_and(|rate| rate.at(now_ms()).until_ms > now_ms());
+            let Some(merchant) = names.program_of(asset).map(|program| program.merchant) else {
+                continue;
+            };
+            let is_fresh = form
+                .chain
+                .rate(&merchant)
+                .await?
+                .is_some_and(|rate| rate.at(now_ms()).until_ms > now_ms());
             if is_fresh
                 && choices.pay_with.len() < 8
                 && form.chain.quote(Some(merchant), None, units).await? > 0
             {
-                choices.pay_with.push(PayWith { merchant, units: None });
+                choices.pay_with.push(PayWith {
+                    merchant,
+                    units: None,
+                });
             }
         }
     } else if let Some(symbol) = pay_with.filled() {
-        choices.pay_with.push(PayWith { merchant: form.program(symbol).await?.merchant, units: None });
+        choices.pay_with.push(PayWith {
+            merchant: form.program(symbol).await?.merchant,
+            units: None,
+        });
     }
-    let mut order = form.chain.checkout(buyer, shop, choices).await.map_err(mistyped)?;
-    form.facts.extend(order.charges.iter().flat_map(charge_facts));
+    let mut order = form
+        .chain
+        .checkout(buyer, shop, choices)
+        .await
+        .map_err(mistyped)?;
+    form.facts
+        .extend(order.charges.iter().flat_map(charge_facts));
     let days = order.purchase.min_return_days;
-    form.facts.push(("shortest_return_period", Cell::new(tr!("{} days", days), days)));
-    form.facts.extend(order.purchase.referrer.map(|referrer| ("referrer", names.account_cell(&referrer))));
+    form.facts.push((
+        "shortest_return_period",
+        Cell::new(tr!("{} days", days), days),
+    ));
+    form.facts.extend(
+        order
+            .purchase
+            .referrer
+            .map(|referrer| ("referrer", names.account_cell(&referrer))),
+    );
     let (shown, address) = match Vec::from_iter(address.lines()) {
         lines if lines.is_empty() || !order.is_shipped() => (tr!("No address"), None),
         lines => {
@@ -128,31 +201,66 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
         }
     };
     form.facts.push(("deliver_to", cells::words(shown)));
-    let rest = Checkout { carts: form.carts.clone(), buyer, lines, address };
+    let rest = Checkout {
+        carts: form.carts.clone(),
+        buyer,
+        lines,
+        address,
+    };
     Ok(Intent::Order(order.action().body(), rest))
 }
 
-async fn confirm(form: &mut Dialog<'_>, step: mall::Step, title: &'static str, about: &'static str) -> Step {
+async fn confirm(
+    form: &mut Dialog<'_>,
+    step: mall::Step,
+    title: &'static str,
+    about: &'static str,
+) -> Step {
     let order = order(form).await?;
     let [] = form.ask(title, about, [])?;
     update(form, &order, step)
 }
 
 pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
-    confirm(form, mall::Step::Accept, "Accept the order", "You then have a limited time to ship it.").await
+    confirm(
+        form,
+        mall::Step::Accept,
+        "Accept the order",
+        "You then have a limited time to ship it.",
+    )
+    .await
 }
 
 pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
-    let [tracking] =
-        form.ask("Ship the order", "", [text("tracking", "Tracking number").optional().hint(PUBLIC)])?;
-    update(form, &order, mall::Step::Ship { tracking: tracking.text().into() })
+    let [tracking] = form.ask(
+        "Ship the order",
+        "",
+        [text("tracking", "Tracking number").optional().hint(PUBLIC)],
+    )?;
+    update(
+        form,
+        &order,
+        mall::Step::Ship {
+            tracking: tracking.text().into(),
+        },
+    )
 }
 
 pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
-    let [reason] = form.ask("Reject the order", "The buyer is refunded.", [reason().optional()])?;
-    update(form, &order, mall::Step::Reject { reason: reason.text().into() })
+    let [reason] = form.ask(
+        "Reject the order",
+        "The buyer is refunded.",
+        [reason().optional()],
+    )?;
+    update(
+        form,
+        &order,
+        mall::Step::Reject {
+            reason: reason.text().into(),
+        },
+    )
 }
 
 pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> Step {
@@ -161,40 +269,81 @@ pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
-    confirm(form, mall::Step::Receive, "Confirm receipt", "This starts the return period.").await
+    confirm(
+        form,
+        mall::Step::Receive,
+        "Confirm receipt",
+        "This starts the return period.",
+    )
+    .await
 }
 
 pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
     /// The most units of a line that a list offers one by one.
     const LISTED: u32 = 50;
-    static NAMES: LazyLock<Vec<String>> =
-        LazyLock::new(|| (0..mall::MAX_LINES).map(|at| format!("line_{at}")).collect());
+    static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+        (0..mall::MAX_LINES)
+            .map(|at| format!("line_{at}"))
+            .collect()
+    });
     let order = order(form).await?;
     let products = products(form.visit, &order.lines).await?;
     let mut choices = Vec::new();
-    for ((line, (name, _)), field) in
-        order.lines.iter().zip(products).zip(&*NAMES).filter(|((line, _), _)| line.kept() > 0)
+    for ((line, (name, _)), field) in order
+        .lines
+        .iter()
+        .zip(products)
+        .zip(&*NAMES)
+        .filter(|((line, _), _)| line.kept() > 0)
     {
-        let option = |units| (format!("{} = {units}", line.sku), tr!("Return {} × {}", units, name));
-        let options = (1..line.kept().min(LISTED)).chain([line.kept()]).map(option);
-        choices.push(form.field(Field::select(
-            field,
-            "Item",
-            [(String::new(), tr!("Keep {}", name))].into_iter().chain(options),
-        )));
+        let option = |units| {
+            (
+                format!("{} = {units}", line.sku),
+                tr!("Return {} × {}", units, name),
+            )
+        };
+        let options = (1..line.kept().min(LISTED))
+            .chain([line.kept()])
+            .map(option);
+        choices.push(
+            form.field(Field::select(
+                field,
+                "Item",
+                [(String::new(), tr!("Keep {}", name))]
+                    .into_iter()
+                    .chain(options),
+            )),
+        );
     }
-    let kind = if order.lines.iter().any(|line| line.kept() > LISTED) { "textarea" } else { "hidden" };
-    let other =
-        Field::new(kind, "goods", "Other quantities").optional().hint("One per line, as SKU = QUANTITY.");
-    let [other, reason] =
-        form.ask("Return goods", "The shop refunds them when they arrive.", [other, reason().optional()])?;
-    let lines =
-        goods(&Vec::from_iter(choices.iter().chain([&other]).map(|choice| choice.text())).join("\n"))?;
-    update(form, &order, mall::Step::Return { lines, reason: reason.text().into() })
+    let kind = if order.lines.iter().any(|line| line.kept() > LISTED) {
+        "textarea"
+    } else {
+        "hidden"
+    };
+    let other = Field::new(kind, "goods", "Other quantities")
+        .optional()
+        .hint("One per line, as SKU = QUANTITY.");
+    let [other, reason] = form.ask(
+        "Return goods",
+        "The shop refunds them when they arrive.",
+        [other, reason().optional()],
+    )?;
+    let lines = goods(
+        &Vec::from_iter(choices.iter().chain([&other]).map(|choice| choice.text())).join("\n"),
+    )?;
+    update(
+        form,
+        &order,
+        mall::Step::Return {
+            lines,
+            reason: reason.text().into(),
+        },
+    )
 }
 
 pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
-    let about = "The shop is paid, and you can then rate the products. You give up any return or dispute.";
+    let about =
+        "The shop is paid, and you can then rate the products. You give up any return or dispute.";
     confirm(form, mall::Step::Close, "Release the payment", about).await
 }
 
@@ -202,19 +351,33 @@ pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
     let about = "An arbiter decides. Without a ruling in time, the dispute lapses.";
     let [reason] = form.ask("Dispute the order", about, [reason()])?;
-    update(form, &order, mall::Step::Dispute { reason: reason.text().into() })
+    update(
+        form,
+        &order,
+        mall::Step::Dispute {
+            reason: reason.text().into(),
+        },
+    )
 }
 
 pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
-    let refund = number("refund", "Refund in POINT").hint("Include the price of a disputed return.");
+    let refund =
+        number("refund", "Refund in POINT").hint("Include the price of a disputed return.");
     let penalty = number("penalty", "Penalty from the stake in POINT").value(0);
-    let [refund, penalty, reason] =
-        form.ask("Rule on the order", "The shop gets the rest of the payment.", [refund, penalty, reason()])?;
+    let [refund, penalty, reason] = form.ask(
+        "Rule on the order",
+        "The shop gets the rest of the payment.",
+        [refund, penalty, reason()],
+    )?;
     update(
         form,
         &order,
-        mall::Step::Rule { refund: refund.point()?, penalty: penalty.point()?, reason: reason.text().into() },
+        mall::Step::Rule {
+            refund: refund.point()?,
+            penalty: penalty.point()?,
+            reason: reason.text().into(),
+        },
     )
 }
 
@@ -225,43 +388,88 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
         .iter()
         .zip(products(form.visit, &order.lines).await?)
         .filter(|(line, _)| line.stars.is_none());
-    let options = unrated.map(|(line, (name, _))| (&line.sku, format!("{name}, {}", point(line.price))));
+    let options =
+        unrated.map(|(line, (name, _))| (&line.sku, format!("{name}, {}", point(line.price))));
     let sku = Field::select("sku", "Product", options);
     let stars = Field::select("stars", "Stars", (1..=5).rev().map(|stars| (stars, stars)));
-    let [sku, stars] = form.ask("Rate a product", "Each product of an order is rated once.", [sku, stars])?;
-    update(form, &order, mall::Step::Rate { sku: sku.get()?, stars: stars.get()? })
+    let [sku, stars] = form.ask(
+        "Rate a product",
+        "Each product of an order is rated once.",
+        [sku, stars],
+    )?;
+    update(
+        form,
+        &order,
+        mall::Step::Rate {
+            sku: sku.get()?,
+            stars: stars.get()?,
+        },
+    )
 }
 
 pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
     let merchant = form.key.account();
     let shop: Option<Shop> = form.visit.mall(Query::Shop(merchant)).await?;
-    let current = |Shop { stake, terms, .. }| (stake, terms.address_bucket, terms.referral_bps, terms.earn);
+    let current =
+        |Shop { stake, terms, .. }| (stake, terms.address_bucket, terms.referral_bps, terms.earn);
     let (staked, bucket, referral, earn) = shop.map(current).unwrap_or_default();
-    let decimals = form.visit.names.programs.get(&merchant).map_or(0, |program| program.decimals);
+    let decimals = form
+        .visit
+        .names
+        .programs
+        .get(&merchant)
+        .map_or(0, |program| program.decimals);
     let hint = "Buyers store their encrypted addresses in it. Without one, you take no addresses.";
     let fields = [
-        text("address_bucket", "Bucket for addresses").optional().value(bucket).hint(hint),
+        text("address_bucket", "Bucket for addresses")
+            .optional()
+            .value(bucket)
+            .hint(hint),
         number("referral", "Referral commission in percent").value(show_amount(referral.into(), 2)),
         number("earn", "Your points earned per POINT").value(show_amount(earn, decimals)),
     ];
-    let about =
-        "Opening a shop pays its stake in POINT. Open orders keep the terms under which they were placed.";
+    let about = "Opening a shop pays its stake in POINT. Open orders keep the terms under which they were placed.";
     let [bucket, referral, earn] = form.ask("Terms of the shop", about, fields)?;
     let earn = match earn.units(8)? {
         0 => 0,
-        _ => earn.units(form.chain.points(&merchant).await.map_err(mistyped)?.decimals)?,
+        _ => earn.units(
+            form.chain
+                .points(&merchant)
+                .await
+                .map_err(mistyped)?
+                .decimals,
+        )?,
     };
     let referral_bps = referral.percent()?;
-    let address_bucket =
-        bucket.optional::<BucketName>()?.map(|bucket| bucket.to_string()).unwrap_or_default();
+    let address_bucket = bucket
+        .optional::<BucketName>()?
+        .map(|bucket| bucket.to_string())
+        .unwrap_or_default();
     form.facts.extend([
-        ("stake_to_pay", cells::point(form.chain.parameter(&STAKE).await?.saturating_sub(staked))),
-        ("referral_commission", Cell::text(crate::words::percent(referral_bps.into()))),
-        ("earned_per_point", Cell::text(form.visit.names.points(&merchant, earn))),
+        (
+            "stake_to_pay",
+            cells::point(form.chain.parameter(&STAKE).await?.saturating_sub(staked)),
+        ),
+        (
+            "referral_commission",
+            Cell::text(crate::words::percent(referral_bps.into())),
+        ),
+        (
+            "earned_per_point",
+            Cell::text(form.visit.names.points(&merchant, earn)),
+        ),
         ("address_bucket", cells::words(&address_bucket)),
     ]);
     let address_key = AddressSecret::of(form.key).public();
-    Ok(Intent::Act(Act::Open(Terms { address_key, address_bucket, referral_bps, earn }).body()))
+    Ok(Intent::Act(
+        Act::Open(Terms {
+            address_key,
+            address_bucket,
+            referral_bps,
+            earn,
+        })
+        .body(),
+    ))
 }
 
 pub(super) async fn change_terms(form: &mut Dialog<'_>) -> Step {
@@ -269,12 +477,20 @@ pub(super) async fn change_terms(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn close_shop(form: &mut Dialog<'_>) -> Step {
-    let [] = form.ask("Close the shop", "It takes no new orders. Open orders continue.", [])?;
+    let [] = form.ask(
+        "Close the shop",
+        "It takes no new orders. Open orders continue.",
+        [],
+    )?;
     Ok(Intent::Act(Act::Close.body()))
 }
 
 pub(super) async fn withdraw_stake(form: &mut Dialog<'_>) -> Step {
-    let [] = form.ask("Withdraw the stake", "The shop must have no open orders.", [])?;
+    let [] = form.ask(
+        "Withdraw the stake",
+        "The shop must have no open orders.",
+        [],
+    )?;
     Ok(Intent::Act(Act::Unstake.body()))
 }
 
@@ -286,7 +502,8 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
         number("price", "Price in POINT"),
         number("stock", "Units on hand"),
         text("category", "Category"),
-        text("product", "Product code").hint("Variants of one product share it. By default it is the SKU."),
+        text("product", "Product code")
+            .hint("Variants of one product share it. By default it is the SKU."),
         text("variant", "Variant"),
         text("limit", "Limit per buyer"),
         number("return_days", "Return period in days"),
@@ -295,37 +512,76 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
         text("image", "CID of an image"),
         bucket(),
     ];
-    let [columns @ .., bucket] =
-        form.ask("List or change a product", "An empty field changes nothing.", fields.map(Field::optional))?;
-    let file =
-        as_file(&Vec::from_iter([sku].iter().chain(&columns).map(|input| (input.name, input.text()))))?;
+    let [columns @ .., bucket] = form.ask(
+        "List or change a product",
+        "An empty field changes nothing.",
+        fields.map(Field::optional),
+    )?;
+    let file = as_file(&Vec::from_iter(
+        [sku]
+            .iter()
+            .chain(&columns)
+            .map(|input| (input.name, input.text())),
+    ))?;
     let mut options = FileOptions::default();
     options.decimal = Some(DecimalMark::Point);
-    let (import, summary, facts) =
-        Import::prepare(form.visit, &merchant, file, Default::default(), options, bucket.optional()?).await?;
-    Ok(Intent::Import(Review { summary, facts, plan: Plan::Catalogue(import.into()) }))
+    let (import, summary, facts) = Import::prepare(
+        form.visit,
+        &merchant,
+        file,
+        Default::default(),
+        options,
+        bucket.optional()?,
+    )
+    .await?;
+    Ok(Intent::Import(Review {
+        summary,
+        facts,
+        plan: Plan::Catalogue(import.into()),
+    }))
 }
 
 pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
     let about = "A CSV or xlsx file with the columns sku, name, price and stock, and one row per variant. Products that it \
                  does not name stay listed.";
-    let columns = text("columns", "Other column names").optional().hint("Such as sku=stock_code,name=title");
+    let columns = text("columns", "Other column names")
+        .optional()
+        .hint("Such as sku=stock_code,name=title");
     let [mark, encoding, sheet] = file_format();
     let fields = [file("Catalogue"), columns, bucket(), mark, encoding, sheet];
-    let [catalogue, columns, bucket, format @ ..] = form.ask("Upload a catalogue", about, fields)?;
+    let [catalogue, columns, bucket, format @ ..] =
+        form.ask("Upload a catalogue", about, fields)?;
     let columns = columns.optional()?.unwrap_or_default();
     let options = file_options(format)?;
-    let (import, summary, facts) =
-        Import::prepare(form.visit, &merchant, catalogue.file(), columns, options, bucket.optional()?)
-            .await?;
-    Ok(Intent::Import(Review { summary, facts, plan: Plan::Catalogue(import.into()) }))
+    let (import, summary, facts) = Import::prepare(
+        form.visit,
+        &merchant,
+        catalogue.file(),
+        columns,
+        options,
+        bucket.optional()?,
+    )
+    .await?;
+    Ok(Intent::Import(Review {
+        summary,
+        facts,
+        plan: Plan::Catalogue(import.into()),
+    }))
 }
 
 pub(super) async fn change_stock(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
-    let changes = [("add", "Add"), ("remove", "Write off"), ("set", "Set the units on hand")];
-    let fields = [text("sku", "SKU"), Field::select("change", "Change", changes), number("units", "Units")];
+    let changes = [
+        ("add", "Add"),
+        ("remove", "Write off"),
+        ("set", "Set the units on hand"),
+    ];
+    let fields = [
+        text("sku", "SKU"),
+        Field::select("change", "Change", changes),
+        number("units", "Units"),
+    ];
     let [sku, change, units] = form.ask("Change the stock", "", fields)?;
     let change = match change.text() {
         "add" => StockChange::Add(units.get()?),
@@ -333,50 +589,114 @@ pub(super) async fn change_stock(form: &mut Dialog<'_>) -> Step {
         "set" => StockChange::Set(units.get()?),
         _ => return Err(invalid("choose a change").into()),
     };
-    Ok(Intent::Act(Act::Stock { merchant, sku: sku.get()?, change, reference: form.reference() }.body()))
+    Ok(Intent::Act(
+        Act::Stock {
+            merchant,
+            sku: sku.get()?,
+            change,
+            reference: form.reference(),
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn delist(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
-    let [sku] = form.ask("Delist a variant", "Open orders are not affected.", [text("sku", "SKU")])?;
-    Ok(Intent::Act(Act::Delist { merchant, skus: vec![sku.get()?] }.body()))
+    let [sku] = form.ask(
+        "Delist a variant",
+        "Open orders are not affected.",
+        [text("sku", "SKU")],
+    )?;
+    Ok(Intent::Act(
+        Act::Delist {
+            merchant,
+            skus: vec![sku.get()?],
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn bid(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
-    let keyword = text("keyword", "Keyword").optional().hint("Without one, the bid is for a banner.");
+    let keyword = text("keyword", "Keyword")
+        .optional()
+        .hint("Without one, the bid is for a banner.");
     let about = "The bid is for the next period. You can raise it, but not lower or withdraw it.";
-    let fields = [text("product", "Product code"), keyword, number("amount", "Bid in WMALL")];
+    let fields = [
+        text("product", "Product code"),
+        keyword,
+        number("amount", "Bid in WMALL"),
+    ];
     let [product, keyword, amount] = form.ask("Bid for advertising", about, fields)?;
     let target = keyword.optional()?.map_or(Target::Banner, Target::Keyword);
     let units = amount.units(WMALL_DECIMALS)?;
-    Ok(Intent::Act(Act::Bid { merchant, target, product: product.get()?, units }.body()))
+    Ok(Intent::Act(
+        Act::Bid {
+            merchant,
+            target,
+            product: product.get()?,
+            units,
+        }
+        .body(),
+    ))
 }
 
 pub(super) async fn buy_report(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
     let until_ms = form.hidden("report")?;
     let [] = form.ask("Buy a market report", "", [])?;
-    let offered: Vec<Report> = form.visit.mall(Query::Reports { merchant, at_ms: until_ms }).await?;
+    let offered: Vec<Report> = form
+        .visit
+        .mall(Query::Reports {
+            merchant,
+            at_ms: until_ms,
+        })
+        .await?;
     let limit = offered.first().map_or(0, |report| report.price);
-    Ok(Intent::Act(Act::BuyReport { merchant, until_ms, limit }.body()))
+    Ok(Intent::Act(
+        Act::BuyReport {
+            merchant,
+            until_ms,
+            limit,
+        }
+        .body(),
+    ))
 }
 
 async fn refund(form: &mut Dialog<'_>, title: &'static str, step: fn(bool) -> mall::Step) -> Step {
     let order = order(form).await?;
-    let options = [("true", "Put them back in stock"), ("false", "They cannot be sold again")];
-    let [restock] = form.ask(title, "", [Field::select("restock", "Returned goods", options)])?;
+    let options = [
+        ("true", "Put them back in stock"),
+        ("false", "They cannot be sold again"),
+    ];
+    let [restock] = form.ask(
+        title,
+        "",
+        [Field::select("restock", "Returned goods", options)],
+    )?;
     update(form, &order, step(restock.get()?))
 }
 
 pub(super) async fn refund_return(form: &mut Dialog<'_>) -> Step {
-    refund(form, "Refund the return", |restock| mall::Step::Refund { restock }).await
+    refund(form, "Refund the return", |restock| mall::Step::Refund {
+        restock,
+    })
+    .await
 }
 
 pub(super) async fn refund_order(form: &mut Dialog<'_>) -> Step {
-    refund(form, "Refund the whole order", |restock| mall::Step::RefundAll { restock }).await
+    refund(form, "Refund the whole order", |restock| {
+        mall::Step::RefundAll { restock }
+    })
+    .await
 }
 
 pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> Step {
-    confirm(form, mall::Step::WithdrawReturn, "Keep the goods", "You withdraw your return.").await
+    confirm(
+        form,
+        mall::Step::WithdrawReturn,
+        "Keep the goods",
+        "You withdraw your return.",
+    )
+    .await
 }

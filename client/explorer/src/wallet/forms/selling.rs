@@ -3,8 +3,8 @@
 use wmall_chain_api::show_amount;
 use wmall_chain_runtime::credentials::PurposeId;
 use wmall_chain_runtime::mall::{
-    Act, Coupon, DataProvider, DeliveryMethod, Markdown, Movement, Policy, Query, ReportPrices, SalePrice,
-    Verification,
+    Act, Coupon, DataProvider, DeliveryMethod, Markdown, Movement, Policy, Query, ReportPrices,
+    SalePrice, Verification,
 };
 use wmall_ledger::AccountId;
 use wmall_pages::Field;
@@ -26,13 +26,26 @@ async fn current(form: &mut Dialog<'_>) -> Result<(AccountId, Policy)> {
 }
 
 fn location(name: &'static str, label: &'static str, policy: &Policy) -> Field {
-    let named = policy.locations.iter().map(|name| (name.clone(), verbatim(name)));
-    Field::select(name, label, [(String::new(), "Main stock".into())].into_iter().chain(named)).optional()
+    let named = policy
+        .locations
+        .iter()
+        .map(|name| (name.clone(), verbatim(name)));
+    Field::select(
+        name,
+        label,
+        [(String::new(), "Main stock".into())]
+            .into_iter()
+            .chain(named),
+    )
+    .optional()
 }
 
 fn dates() -> [Field; 2] {
     let hint = "Such as 2027-11-11 in UTC, or 2027-11-11 20:00+08:00 in Beijing.";
-    [text("from", "First day").optional().hint(hint), text("until", "Last day").hint(hint)]
+    [
+        text("from", "First day").optional().hint(hint),
+        text("until", "Last day").hint(hint),
+    ]
 }
 
 fn start_ms(from: Input<'_>) -> Result<u64> {
@@ -43,13 +56,18 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> Step {
     let (merchant, mut policy) = current(form).await?;
     let fields = [
         text("name", "Name"),
-        Field::select("is_pickup", "Fulfilment", [("false", "shipping"), ("true", "pickup")]),
+        Field::select(
+            "is_pickup",
+            "Fulfilment",
+            [("false", "shipping"), ("true", "pickup")],
+        ),
         number("fee", "Delivery fee in POINT").value(0),
         number("free_from", "Free from").optional(),
         location("location", "Location", &policy),
     ];
     let about = "It replaces a method with the same name. The first method is the default.";
-    let [name, is_pickup, fee, free_from, location] = form.ask("Set delivery method", about, fields)?;
+    let [name, is_pickup, fee, free_from, location] =
+        form.ask("Set delivery method", about, fields)?;
     policy.set_method(DeliveryMethod {
         name: name.get()?,
         is_pickup: is_pickup.get()?,
@@ -62,34 +80,60 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> Step {
 
 pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> Step {
     let (merchant, mut policy) = current(form).await?;
-    let name =
-        Field::select("name", "Delivery", policy.methods.iter().map(|one| (&one.name, verbatim(&one.name))));
-    let [name] = form.ask("Remove delivery method", "Open orders are not affected.", [name])?;
+    let name = Field::select(
+        "name",
+        "Delivery",
+        policy
+            .methods
+            .iter()
+            .map(|one| (&one.name, verbatim(&one.name))),
+    );
+    let [name] = form.ask(
+        "Remove delivery method",
+        "Open orders are not affected.",
+        [name],
+    )?;
     policy.methods.retain(|one| one.name != name.text());
     act(Act::SetPolicy { merchant, policy })
 }
 
 pub(super) async fn set_locations(form: &mut Dialog<'_>) -> Step {
     let (merchant, mut policy) = current(form).await?;
-    let names =
-        Field::new("textarea", "locations", "Locations").optional().value(policy.locations.join("\n"));
+    let names = Field::new("textarea", "locations", "Locations")
+        .optional()
+        .value(policy.locations.join("\n"));
     let [names] = form.ask(
         "Set locations",
         "One per line, besides the main stock. Stock stays under the name that it had.",
         [names],
     )?;
-    policy.locations =
-        names.text().lines().map(str::trim).filter(|name| !name.is_empty()).map(Into::into).collect();
+    policy.locations = names
+        .text()
+        .lines()
+        .map(str::trim)
+        .filter(|name| !name.is_empty())
+        .map(Into::into)
+        .collect();
     act(Act::SetPolicy { merchant, policy })
 }
 
 pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
     let (merchant, mut policy) = current(form).await?;
-    let none =
-        Verification { purpose: PurposeId { owner: merchant, name: String::new() }, is_anonymous: false };
-    let Verification { purpose: PurposeId { owner, name }, is_anonymous } =
-        policy.verification.unwrap_or(none);
-    let modes = [("false", "Their certified accounts"), ("true", "Pseudonyms, on the command line")];
+    let none = Verification {
+        purpose: PurposeId {
+            owner: merchant,
+            name: String::new(),
+        },
+        is_anonymous: false,
+    };
+    let Verification {
+        purpose: PurposeId { owner, name },
+        is_anonymous,
+    } = policy.verification.unwrap_or(none);
+    let modes = [
+        ("false", "Their certified accounts"),
+        ("true", "Pseudonyms, on the command line"),
+    ];
     let fields = [
         text("purpose", "Purpose for verified buyers")
             .optional()
@@ -105,8 +149,10 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
         fields,
     )?;
     let is_anonymous = is_anonymous.get()?;
-    policy.verification =
-        purpose.optional()?.map(|name| Verification { purpose: PurposeId { owner, name }, is_anonymous });
+    policy.verification = purpose.optional()?.map(|name| Verification {
+        purpose: PurposeId { owner, name },
+        is_anonymous,
+    });
     policy.second_level_bps = second_level.percent()?;
     act(Act::SetPolicy { merchant, policy })
 }
@@ -119,15 +165,27 @@ pub(super) async fn mark_service(form: &mut Dialog<'_>) -> Step {
         [("true", "A service, with no delivery"), ("false", "Goods")],
     );
     let [sku, is_service] = form.ask("Mark service", "", [text("sku", "SKU"), kind])?;
-    act(Act::SetServices { merchant, skus: vec![sku.get()?], is_service: is_service.get()? })
+    act(Act::SetServices {
+        merchant,
+        skus: vec![sku.get()?],
+        is_service: is_service.get()?,
+    })
 }
 
 pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
     let [from, until] = dates();
-    let fields = [text("sku", "SKU"), number("price", "Price in POINT").optional(), from, until.optional()];
-    let [sku, price, from, until] =
-        form.ask("Set sale price", "Without a price, the sale ends now.", fields)?;
+    let fields = [
+        text("sku", "SKU"),
+        number("price", "Price in POINT").optional(),
+        from,
+        until.optional(),
+    ];
+    let [sku, price, from, until] = form.ask(
+        "Set sale price",
+        "Without a price, the sale ends now.",
+        fields,
+    )?;
     let sale = match price.filled() {
         Some(price) => Some(SalePrice {
             price: price.point()?,
@@ -136,7 +194,13 @@ pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> Step {
         }),
         None => None,
     };
-    act(Act::SetSales { merchant, markdowns: vec![Markdown { sku: sku.get()?, sale }] })
+    act(Act::SetSales {
+        merchant,
+        markdowns: vec![Markdown {
+            sku: sku.get()?,
+            sale,
+        }],
+    })
 }
 
 pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> Step {
@@ -151,8 +215,11 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> Step {
         number("max_uses", "Maximum uses").optional(),
         number("per_buyer", "Uses per buyer").optional(),
     ];
-    let [code, discount, minimum, from, until, max_uses, per_buyer] =
-        form.ask("Issue coupon", "It replaces a coupon with the same code, whose uses still count.", fields)?;
+    let [code, discount, minimum, from, until, max_uses, per_buyer] = form.ask(
+        "Issue coupon",
+        "It replaces a coupon with the same code, whose uses still count.",
+        fields,
+    )?;
     let coupon = Coupon {
         code: code.get()?,
         discount: parse_discount(discount.text()).map_err(invalid)?,
@@ -167,8 +234,15 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> Step {
 
 pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
-    let [code] = form.ask("End coupon", "Open orders are not affected.", [text("code", "Coupon")])?;
-    act(Act::EndCoupon { merchant, code: code.get()? })
+    let [code] = form.ask(
+        "End coupon",
+        "Open orders are not affected.",
+        [text("code", "Coupon")],
+    )?;
+    act(Act::EndCoupon {
+        merchant,
+        code: code.get()?,
+    })
 }
 
 pub(super) async fn record_stock(form: &mut Dialog<'_>) -> Step {
@@ -186,9 +260,16 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> Step {
         Field::new("textarea", "goods", "Goods").hint("One per line, as SKU = QUANTITY."),
         reference(),
     ];
-    let [kind, location, to, goods, reference] =
-        form.ask("Record stock", "A count includes the reserved units.", fields)?;
-    let movement = if kind.text() == "move" { Movement::MoveTo(to.text().into()) } else { kind.choice()? };
+    let [kind, location, to, goods, reference] = form.ask(
+        "Record stock",
+        "A count includes the reserved units.",
+        fields,
+    )?;
+    let movement = if kind.text() == "move" {
+        Movement::MoveTo(to.text().into())
+    } else {
+        kind.choice()?
+    };
     act(Act::Inventory {
         merchant,
         location: location.text().into(),
@@ -203,30 +284,52 @@ pub(super) async fn block_customer(form: &mut Dialog<'_>) -> Step {
     let buyer = form.hidden("buyer")?;
     let is_blocked = form.hidden("is_blocked")?;
     let [] = form.ask(
-        if is_blocked { "Block orders" } else { "Unblock orders" },
+        if is_blocked {
+            "Block orders"
+        } else {
+            "Unblock orders"
+        },
         "Open orders are not affected.",
         [],
     )?;
-    act(Act::Block { merchant, buyer, is_blocked })
+    act(Act::Block {
+        merchant,
+        buyer,
+        is_blocked,
+    })
 }
 
 pub(super) async fn share_sales(form: &mut Dialog<'_>) -> Step {
     let all: Vec<DataProvider> = form.visit.mall(Query::Providers).await?;
     let names = &form.visit.names;
-    let providers = all.iter().map(|one| (one.account.address(), verbatim(&names.who(&one.account))));
-    let options = [(String::new(), "Nobody".into())].into_iter().chain(providers);
-    let about =
-        "Buyers of the provider's finest reports see the sales of each of your products that has 20 buyers.";
-    let [provider] =
-        form.ask("Share sales", about, [Field::select("provider", "Data provider", options).optional()])?;
-    act(Act::ShareSales { provider: provider.optional()? })
+    let providers = all
+        .iter()
+        .map(|one| (one.account.address(), verbatim(&names.who(&one.account))));
+    let options = [(String::new(), "Nobody".into())]
+        .into_iter()
+        .chain(providers);
+    let about = "Buyers of the provider's finest reports see the sales of each of your products that has 20 buyers.";
+    let [provider] = form.ask(
+        "Share sales",
+        about,
+        [Field::select("provider", "Data provider", options).optional()],
+    )?;
+    act(Act::ShareSales {
+        provider: provider.optional()?,
+    })
 }
 
 pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> Step {
-    let fields =
-        [number("market", "Total"), number("category", "By category"), number("product", "By product")];
-    let [market, category, product] =
-        form.ask("Set report prices", "Prices are in POINT. Each level includes the coarser ones.", fields)?;
+    let fields = [
+        number("market", "Total"),
+        number("category", "By category"),
+        number("product", "By product"),
+    ];
+    let [market, category, product] = form.ask(
+        "Set report prices",
+        "Prices are in POINT. Each level includes the coarser ones.",
+        fields,
+    )?;
     act(Act::OfferReports(ReportPrices {
         market: market.point()?,
         category: category.point()?,
@@ -245,6 +348,15 @@ pub(super) async fn buy_provider_report(form: &mut Dialog<'_>) -> Step {
     )?;
     let detail = detail.choice()?;
     let all: Vec<DataProvider> = form.visit.mall(Query::Providers).await?;
-    let limit = all.iter().find(|one| one.account == provider).map_or(0, |one| one.prices.of(detail));
-    act(Act::BuyProviderReport { member, provider, until_ms, detail, limit })
+    let limit = all
+        .iter()
+        .find(|one| one.account == provider)
+        .map_or(0, |one| one.prices.of(detail));
+    act(Act::BuyProviderReport {
+        member,
+        provider,
+        until_ms,
+        detail,
+        limit,
+    })
 }

@@ -23,16 +23,29 @@ pub(crate) async fn page(
         .as_ref()
         .ok_or_else(|| invalid("this order has no address").hint("Go back to the order."))?;
     let gone = || vec![Block::text("The address is deleted.")];
-    let form = (!order.awaits_shipping())
-        .then(|| Block::Form(Form::post(format!("/orders/{id}/address"), [], "Delete address")));
+    let form = (!order.awaits_shipping()).then(|| {
+        Block::Form(Form::post(
+            format!("/orders/{id}/address"),
+            [],
+            "Delete address",
+        ))
+    });
     let mut blocks = if delete {
         if order.awaits_shipping() {
-            return Err(invalid("the order is not shipped, so the shop still needs its address")
-                .hint("Delete it later."));
+            return Err(
+                invalid("the order is not shipped, so the shop still needs its address")
+                    .hint("Delete it later."),
+            );
         }
         match mailbox {
             Some(mailbox) => mailbox.forget_address(id).await?,
-            None => visit.site.required_store()?.delete_address(&order.buyer, delivery).await?,
+            None => {
+                visit
+                    .site
+                    .required_store()?
+                    .delete_address(&order.buyer, delivery)
+                    .await?
+            }
         };
         gone()
     } else if visit.viewer.accounts.contains(&order.merchant) {
@@ -40,13 +53,23 @@ pub(crate) async fn page(
             Some(mailbox) => mailbox.address(&order).await?,
             None => visit.site.required_store()?.sealed_address(&order).await?,
         };
-        sealed.map(|file| file.open(secrets)).transpose()?.map_or_else(gone, |text| {
-            text.lines().map(crate::language::verbatim).map(Block::Text).chain(form).collect()
-        })
+        sealed
+            .map(|file| file.open(secrets))
+            .transpose()?
+            .map_or_else(gone, |text| {
+                text.lines()
+                    .map(crate::language::verbatim)
+                    .map(Block::Text)
+                    .chain(form)
+                    .collect()
+            })
     } else {
         let about = "Only the shop can read the address. Either of you can delete it once the order is shipped or finished.";
         [Block::text(about)].into_iter().chain(form).collect()
     };
-    blocks.push(Block::Links(vec![("back_to_order", format!("/orders/{id}"))]));
+    blocks.push(Block::Links(vec![(
+        "back_to_order",
+        format!("/orders/{id}"),
+    )]));
     Ok(start(visit, tr!("Address of order {}", id)).section("", blocks))
 }

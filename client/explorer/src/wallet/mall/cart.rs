@@ -49,11 +49,18 @@ impl Cart {
     /// Forgets a sent order. If it was placed, its units leave the cart.
     pub(crate) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
         let known = self.sent.len();
-        self.sent.retain(|sent| reference(&sent.lines) != reference(ordered));
-        for other in ordered.iter().filter(|_| is_placed && self.sent.len() < known) {
+        self.sent
+            .retain(|sent| reference(&sent.lines) != reference(ordered));
+        for other in ordered
+            .iter()
+            .filter(|_| is_placed && self.sent.len() < known)
+        {
             if let Some(line) = self.lines.iter_mut().find(|line| line.nonce == other.nonce) {
                 // Units that were added since then need another reference.
-                line.nonce = format!("{:.16}", blake3::hash(line.nonce.as_bytes()).to_hex().as_str());
+                line.nonce = format!(
+                    "{:.16}",
+                    blake3::hash(line.nonce.as_bytes()).to_hex().as_str()
+                );
                 line.quantity = line.quantity.saturating_sub(other.quantity);
             }
         }
@@ -62,13 +69,22 @@ impl Cart {
 }
 
 pub(crate) fn units(lines: &[Line]) -> Vec<Units> {
-    lines.iter().map(|line| Units { sku: line.sku.clone(), quantity: line.quantity }).collect()
+    lines
+        .iter()
+        .map(|line| Units {
+            sku: line.sku.clone(),
+            quantity: line.quantity,
+        })
+        .collect()
 }
 
 /// Returns the reference of an order for these lines. Checking out again after a timeout therefore cannot order twice.
 pub(crate) fn reference(lines: &[Line]) -> String {
     let content = Vec::from_iter(lines.iter().map(|line| (&line.nonce, line.quantity)));
-    format!("cart-{:.16}", blake3::hash(&encode(&content)).to_hex().as_str())
+    format!(
+        "cart-{:.16}",
+        blake3::hash(&encode(&content)).to_hex().as_str()
+    )
 }
 
 /// The files of all accounts on one chain.
@@ -79,24 +95,35 @@ pub(crate) struct Carts {
 }
 
 fn failed(file: &Path, why: io::Error) -> PageError {
-    let hint = "Free some space, or correct the file's permissions. Deleting the file empties the cart.";
+    let hint =
+        "Free some space, or correct the file's permissions. Deleting the file empties the cart.";
     unavailable("local", tr!("cannot use {}: {}", file.display(), why)).hint(hint)
 }
 
 impl Carts {
     pub(crate) fn new(directory: PathBuf, chain: Hex) -> Self {
-        Self { directory, chain, changing: Mutex::new(()) }
+        Self {
+            directory,
+            chain,
+            changing: Mutex::new(()),
+        }
     }
 
     fn file(&self, account: &AccountId) -> PathBuf {
-        self.directory.join(format!("cart-{:.16}-{:.16}.json", self.chain.to_string(), account.to_string()))
+        self.directory.join(format!(
+            "cart-{:.16}-{:.16}.json",
+            self.chain.to_string(),
+            account.to_string()
+        ))
     }
 
     fn load(&self, account: &AccountId) -> Result<Cart> {
         let file = self.file(account);
         match wmall_runtime::text::read(&file) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Cart::default()),
-            read => read.and_then(|text| Ok(serde_json::from_str(&text)?)).map_err(|why| failed(&file, why)),
+            read => read
+                .and_then(|text| Ok(serde_json::from_str(&text)?))
+                .map_err(|why| failed(&file, why)),
         }
     }
 
@@ -111,14 +138,20 @@ impl Carts {
         let file = self.file(account);
         change(&mut cart)?;
         let saved = OutFile::create(&file).and_then(|mut out| {
-            out.file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
+            out.file()
+                .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
             out.file().write_all(&serde_json::to_vec(&cart)?)?;
             out.publish()
         });
         saved.map_err(|why| failed(&file, why))
     }
 
-    pub(crate) fn conclude(&self, account: &AccountId, ordered: &[Line], is_placed: bool) -> Result<()> {
+    pub(crate) fn conclude(
+        &self,
+        account: &AccountId,
+        ordered: &[Line],
+        is_placed: bool,
+    ) -> Result<()> {
         self.change(account, |cart| {
             cart.conclude(ordered, is_placed);
             Ok(())
@@ -129,7 +162,10 @@ impl Carts {
     pub(crate) async fn current(&self, chain: &ChainClient, account: &AccountId) -> Result<Cart> {
         for Sent { lines, until_ms } in self.load(account)?.sent {
             let has_expired = until_ms < now_ms();
-            let is_placed = chain.reference(account, &reference(&lines)).await?.is_some();
+            let is_placed = chain
+                .reference(account, &reference(&lines))
+                .await?
+                .is_some();
             if is_placed || has_expired {
                 self.conclude(account, &lines, is_placed)?;
             }
@@ -154,8 +190,15 @@ mod tests {
             nonce: "n".into(),
         };
         let ordered = vec![line(2)];
-        let sent = vec![Sent { lines: ordered.clone(), until_ms: 0 }];
-        let mut cart = Cart { lines: vec![line(4)], wishes: Vec::new(), sent };
+        let sent = vec![Sent {
+            lines: ordered.clone(),
+            until_ms: 0,
+        }];
+        let mut cart = Cart {
+            lines: vec![line(4)],
+            wishes: Vec::new(),
+            sent,
+        };
         (0..2).for_each(|_| cart.conclude(&ordered, true));
         assert_eq!((cart.lines[0].quantity, cart.sent.len()), (2, 0));
         assert_ne!(reference(&cart.lines), reference(&ordered));

@@ -21,14 +21,19 @@ const MAX_WISHES: usize = 100;
 async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Result<[Block; 3]> {
     let skus = Vec::from_iter(lines.iter().map(|line| line.sku.clone()));
     let pricing = visit.site.chain.pricing(merchant, skus.clone()).await?;
-    let mut variants: Vec<Option<OfferedVariant>> = visit.mall(Query::Variants { merchant, skus }).await?;
-    for (variant, pricing) in
-        variants.iter_mut().zip(pricing).filter_map(|(variant, pricing)| variant.as_mut().zip(pricing))
+    let mut variants: Vec<Option<OfferedVariant>> =
+        visit.mall(Query::Variants { merchant, skus }).await?;
+    for (variant, pricing) in variants
+        .iter_mut()
+        .zip(pricing)
+        .filter_map(|(variant, pricing)| variant.as_mut().zip(pricing))
     {
         variant.price = pricing.price_at(wmall_runtime::clock::now_ms());
     }
     let cost = |(line, variant): (&Line, &Option<OfferedVariant>)| {
-        variant.as_ref().map_or(0, |one| one.price.saturating_mul(line.quantity.into()))
+        variant
+            .as_ref()
+            .map_or(0, |one| one.price.saturating_mul(line.quantity.into()))
     };
     let rows = lines.iter().zip(&variants).map(|entry @ (line, variant)| {
         let stock = match variant {
@@ -40,7 +45,9 @@ async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Resu
         };
         let (name, price) = variant
             .as_ref()
-            .map_or((cells::none(), cells::none()), |one| (words(&one.name), point(one.price)));
+            .map_or((cells::none(), cells::none()), |one| {
+                (words(&one.name), point(one.price))
+            });
         [
             product(line.product, &line.name),
             name,
@@ -50,42 +57,84 @@ async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Resu
             stock,
         ]
     });
-    let total = lines.iter().zip(&variants).map(cost).fold(0, u64::saturating_add);
+    let total = lines
+        .iter()
+        .zip(&variants)
+        .map(cost)
+        .fold(0, u64::saturating_add);
     Ok([
-        Block::table(("lines", ""), ["product", "variant", "price", "quantity", "sum", "stock"], rows),
+        Block::table(
+            ("lines", ""),
+            ["product", "variant", "price", "quantity", "sum", "stock"],
+            rows,
+        ),
         Block::Figures(vec![("total", point(total))]),
         visit.forms(&["checkout"], &format!("?merchant={}", merchant.address())),
     ])
 }
 
-pub(crate) async fn page(visit: &Visit<'_>, carts: &Carts, account: &AccountId) -> Result<Document> {
-    let Cart { lines, wishes, sent } = carts.current(&visit.site.chain, account).await?;
+pub(crate) async fn page(
+    visit: &Visit<'_>,
+    carts: &Carts,
+    account: &AccountId,
+) -> Result<Document> {
+    let Cart {
+        lines,
+        wishes,
+        sent,
+    } = carts.current(&visit.site.chain, account).await?;
     let mut page = start(visit, "Cart and wish list");
     if !sent.is_empty() {
         let notice = "An order is not confirmed yet. Its goods leave the cart once it is.";
         page = page.section("", [Block::Notice(notice.into())]);
     }
     for merchant in BTreeSet::from_iter(lines.iter().map(|line| line.merchant)) {
-        let own = Vec::from_iter(lines.iter().filter(|line| line.merchant == merchant).cloned());
-        page = page.section(&verbatim(&visit.names.who(&merchant)), of_shop(visit, merchant, &own).await?);
+        let own = Vec::from_iter(
+            lines
+                .iter()
+                .filter(|line| line.merchant == merchant)
+                .cloned(),
+        );
+        page = page.section(
+            &verbatim(&visit.names.who(&merchant)),
+            of_shop(visit, merchant, &own).await?,
+        );
     }
     let line = Field::select(
         "line",
         "Product",
-        lines.iter().map(|line| (&line.nonce, format!("{} ({})", line.name, line.sku))),
+        lines
+            .iter()
+            .map(|line| (&line.nonce, format!("{} ({})", line.name, line.sku))),
     );
-    let quantity = Field::new("decimal", "quantity", "Quantity").hint("0 removes it from the cart.");
+    let quantity =
+        Field::new("decimal", "quantity", "Quantity").hint("0 removes it from the cart.");
     let change = Block::Form(Form::post("/cart/set", [line, quantity], "Change quantity"));
-    page = page.section("", [if lines.is_empty() { Block::text("Your cart is empty.") } else { change }]);
-    let offers = futures_util::future::try_join_all(wishes.iter().map(|id| offer(visit, *id))).await?;
+    page = page.section(
+        "",
+        [if lines.is_empty() {
+            Block::text("Your cart is empty.")
+        } else {
+            change
+        }],
+    );
+    let offers =
+        futures_util::future::try_join_all(wishes.iter().map(|id| offer(visit, *id))).await?;
     let wish = Field::select(
         "product",
         "Product",
-        offers.iter().map(|offer| (offer.product.id, verbatim(&offer.product.details.name))),
+        offers
+            .iter()
+            .map(|offer| (offer.product.id, verbatim(&offer.product.details.name))),
     );
     let remove = (!offers.is_empty())
         .then(|| Block::Form(Form::post("/cart/unwish", [wish], "Remove from wish list")));
-    let wished = cards(visit, ("wishes", "Your wish list is empty."), &offers, &Params::default());
+    let wished = cards(
+        visit,
+        ("wishes", "Your wish list is empty."),
+        &offers,
+        &Params::default(),
+    );
     Ok(page.section("Wish list", [wished].into_iter().chain(remove)))
 }
 
@@ -96,7 +145,11 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
         return Err(invalid("the shop no longer sells this variant"));
     }
     // A damaged link must not keep anyone from buying.
-    let referrer = form.optional("ref").ok().flatten().filter(|referrer| referrer != account);
+    let referrer = form
+        .optional("ref")
+        .ok()
+        .flatten()
+        .filter(|referrer| referrer != account);
     let name = product.details.name;
     let nonce = format!("{:.16}", secret());
     Ok(Line {
@@ -112,11 +165,17 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
 
 fn add(cart: &mut Cart, new: Line) -> Result<()> {
     let is_full = cart.lines.len() >= MAX_LINES;
-    match cart.lines.iter_mut().find(|line| (line.merchant, &line.sku) == (new.merchant, &new.sku)) {
+    match cart
+        .lines
+        .iter_mut()
+        .find(|line| (line.merchant, &line.sku) == (new.merchant, &new.sku))
+    {
         _ if new.quantity == 0 => return Err(invalid("the quantity must be at least 1")),
         Some(line) => {
-            (line.quantity, line.referrer) =
-                (line.quantity.saturating_add(new.quantity), new.referrer.or(line.referrer))
+            (line.quantity, line.referrer) = (
+                line.quantity.saturating_add(new.quantity),
+                new.referrer.or(line.referrer),
+            )
         }
         None if is_full => return Err(invalid(tr!("the cart has {} lines already", MAX_LINES))),
         None => cart.lines.push(new),

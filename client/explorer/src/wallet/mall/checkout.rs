@@ -34,10 +34,19 @@ impl Checkout {
             cart.sent.push(Sent { lines: self.lines.clone(), until_ms: now_ms() + MAX_DOUBT_MS });
             Ok(())
         })?;
-        let Some(address) = &self.address else { return Ok(()) };
+        let Some(address) = &self.address else {
+            return Ok(());
+        };
         let stored = match site.mailbox(key).zip(merchant_of(&self.lines)) {
-            Some((mailbox, merchant)) => mailbox.put_address(merchant, address).await.map_err(Into::into),
-            None => site.required_store()?.put_address(address).await.map_err(Into::into),
+            Some((mailbox, merchant)) => mailbox
+                .put_address(merchant, address)
+                .await
+                .map_err(Into::into),
+            None => site
+                .required_store()?
+                .put_address(address)
+                .await
+                .map_err(Into::into),
         };
         stored.inspect_err(|_| drop(self.carts.conclude(&self.buyer, &self.lines, false)))
     }
@@ -45,7 +54,11 @@ impl Checkout {
     /// Records a known outcome. If the file cannot be written, the cart asks the chain later.
     pub(crate) async fn finish(&self, site: &Site, is_placed: bool) {
         drop(self.carts.conclude(&self.buyer, &self.lines, is_placed));
-        if let Some((store, address)) = site.store.as_ref().zip(self.address.as_ref()).filter(|_| !is_placed)
+        if let Some((store, address)) = site
+            .store
+            .as_ref()
+            .zip(self.address.as_ref())
+            .filter(|_| !is_placed)
         {
             drop(store.delete_address(&self.buyer, address.delivery()).await);
         }

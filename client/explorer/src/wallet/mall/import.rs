@@ -5,7 +5,9 @@ use wmall_chain_api::KeyFile;
 use wmall_ledger::AccountId;
 use wmall_pages::Cell;
 use wmall_proto::BucketName;
-use wmall_till::{BadRows, Catalogue, CatalogueColumns, FileOptions, Findings, Updated, spreadsheet};
+use wmall_till::{
+    BadRows, Catalogue, CatalogueColumns, FileOptions, Findings, Updated, spreadsheet,
+};
 
 use crate::cells::{self, count};
 use crate::error::{Result, invalid, invalid_file, mistyped, unavailable};
@@ -24,9 +26,13 @@ pub(crate) struct Import {
 /// Fails with the first hundred bad rows, if there are any.
 pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
     bad.check().map_err(invalid_file).map_err(|mut error| {
-        error
-            .reason
-            .extend(bad.rows.iter().skip(1).take(99).map(|row| tr!("; line {}: {}", row.line, row.reason)));
+        error.reason.extend(
+            bad.rows
+                .iter()
+                .skip(1)
+                .take(99)
+                .map(|row| tr!("; line {}: {}", row.line, row.reason)),
+        );
         if bad.count > 1 {
             error.reason = tr!("{} bad rows: {}", bad.count, error.reason);
         }
@@ -56,7 +62,9 @@ pub(crate) fn as_file(fields: &[(&str, &str)]) -> Result<Bytes> {
         .write_record(fields.iter().map(|field| field.0))
         .and(out.write_record(fields.iter().map(|field| field.1)));
     written.map_err(|why| unavailable("internal", why))?;
-    out.into_inner().map(Bytes::from).map_err(|why| unavailable("internal", why))
+    out.into_inner()
+        .map(Bytes::from)
+        .map_err(|why| unavailable("internal", why))
 }
 
 impl Import {
@@ -69,12 +77,24 @@ impl Import {
         options: FileOptions,
         bucket: Option<BucketName>,
     ) -> Result<(Self, String, Facts)> {
-        let merchant = visit.site.chain.shop(merchant).await.map_err(mistyped)?.merchant;
-        let read =
-            tokio::task::spawn_blocking(move || Catalogue::inspect(&file[..], &columns, &options, None));
-        let catalogue = read.await.map_err(|why| unavailable("internal", why))?.map_err(invalid_file)?;
+        let merchant = visit
+            .site
+            .chain
+            .shop(merchant)
+            .await
+            .map_err(mistyped)?
+            .merchant;
+        let read = tokio::task::spawn_blocking(move || {
+            Catalogue::inspect(&file[..], &columns, &options, None)
+        });
+        let catalogue = read
+            .await
+            .map_err(|why| unavailable("internal", why))?
+            .map_err(invalid_file)?;
         let found = findings(&catalogue.findings, &catalogue.totals.ignored_columns)?;
-        catalogue.check(&visit.site.chain.catalogue(merchant).await?).map_err(invalid_file)?;
+        catalogue
+            .check(&visit.site.chain.catalogue(merchant).await?)
+            .map_err(invalid_file)?;
         if catalogue.needs_store && visit.site.required_store().map(|_| bucket.is_none())? {
             return Err(invalid("name a bucket for the descriptions"));
         }
@@ -82,7 +102,11 @@ impl Import {
         let summary = tr!(
             "List or update {} {} of {}",
             totals.variants,
-            if totals.variants == 1 { tr!("variant") } else { tr!("variants") },
+            if totals.variants == 1 {
+                tr!("variant")
+            } else {
+                tr!("variants")
+            },
             visit.names.who(&merchant)
         );
         let fees = visit.site.chain.parameters().await?.fees;
@@ -97,13 +121,28 @@ impl Import {
             ("fee", Cell::text(crate::language::word(fee))),
         ];
         facts.extend(found);
-        Ok((Self { catalogue, merchant, bucket }, summary, facts))
+        Ok((
+            Self {
+                catalogue,
+                merchant,
+                bucket,
+            },
+            summary,
+            facts,
+        ))
     }
 
     pub(crate) async fn run(self, site: &Site, key: &KeyFile) -> Result<Updated> {
         let current = site.chain.catalogue(self.merchant).await?;
         let store = site.store.clone().zip(self.bucket);
-        let sent = self.catalogue.send((&site.chain, store.as_ref()), (key, self.merchant), &current).await;
+        let sent = self
+            .catalogue
+            .send(
+                (&site.chain, store.as_ref()),
+                (key, self.merchant),
+                &current,
+            )
+            .await;
         sent.map_err(|why| crate::error::PageError {
             code: "no_effect",
             ..invalid(why).hint("Remove the cause, and send it again.")

@@ -30,37 +30,65 @@ struct Inbox<'a> {
 
 impl Inbox<'_> {
     fn contact(&self, account: &AccountId) -> Cell {
-        self.visit.names.account_cell(account).link(format!("{PATH}?with={}", account.address()))
+        self.visit
+            .names
+            .account_cell(account)
+            .link(format!("{PATH}?with={}", account.address()))
     }
 
     fn row(&self, letter: &Letter) -> [Cell; 4] {
-        let other = if letter.from == self.owner { letter.to } else { letter.from };
-        let thread = letter
-            .order
-            .map_or_else(|| self.contact(&other), |id| cells::order(id).link(format!("{PATH}?order={id}")));
+        let other = if letter.from == self.owner {
+            letter.to
+        } else {
+            letter.from
+        };
+        let thread = letter.order.map_or_else(
+            || self.contact(&other),
+            |id| cells::order(id).link(format!("{PATH}?order={id}")),
+        );
         let mut sender = self.visit.names.account_cell(&letter.from);
         if !letter.is_verified {
-            sender = words(tr!("{} (sender not verified)", self.visit.names.who(&letter.from)));
+            sender = words(tr!(
+                "{} (sender not verified)",
+                self.visit.names.who(&letter.from)
+            ));
         }
-        let text = letter.text.as_ref().map_or_else(|| badge("sealed to another key", "warning"), words);
+        let text = letter
+            .text
+            .as_ref()
+            .map_or_else(|| badge("sealed to another key", "warning"), words);
         [cells::time(letter.sent_ms), thread, sender, text]
     }
 
     fn form(&self, field: Field, button: &'static str) -> Block {
-        Block::Form(Form::post(self.query.url(PATH, &[("after", "")]), [field], button))
+        Block::Form(Form::post(
+            self.query.url(PATH, &[("after", "")]),
+            [field],
+            button,
+        ))
     }
 
     /// Returns what to tell the user, if the page does not show the result.
     async fn change(&self, form: &Params) -> Result<Option<String>> {
-        match (self.thread, form.optional("arbiter")?, form.text("relation")) {
+        match (
+            self.thread,
+            form.optional("arbiter")?,
+            form.text("relation"),
+        ) {
             (Some(Thread::Order(id)), Some(arbiter), _) => {
-                return Ok(Some(tr!("Messages disclosed: {}", self.mailbox.disclose(id, arbiter).await?)));
+                return Ok(Some(tr!(
+                    "Messages disclosed: {}",
+                    self.mailbox.disclose(id, arbiter).await?
+                )));
             }
             (Some(thread), _, "") => {
-                self.mailbox.send(&self.mailbox.seal(thread, form.text("text")).await?).await?
+                self.mailbox
+                    .send(&self.mailbox.seal(thread, form.text("text")).await?)
+                    .await?
             }
             (Some(Thread::With(other)), _, relation) => {
-                let relation: Relation = serde_json::from_value(relation.into()).map_err(invalid)?;
+                let relation: Relation =
+                    serde_json::from_value(relation.into()).map_err(invalid)?;
                 self.mailbox.relate(other, relation).await?
             }
             _ => return Err(invalid("choose a change")),
@@ -72,46 +100,67 @@ impl Inbox<'_> {
         let updates = notices(self.visit, self.owner).await?;
         let contacts = self.mailbox.contacts().await?;
         let followers = self.mailbox.followers(None).await?.into_iter().collect();
-        let lists =
-            [("followed", contacts.following), ("blocked", contacts.blocked), ("follower", followers)];
+        let lists = [
+            ("followed", contacts.following),
+            ("blocked", contacts.blocked),
+            ("follower", followers),
+        ];
         let rows = lists.iter().flat_map(|(state, all)| {
-            all.iter().map(|one| [self.contact(one), words(crate::language::word(state))])
+            all.iter()
+                .map(|one| [self.contact(one), words(crate::language::word(state))])
         });
-        let shops = self
-            .visit
-            .viewer
-            .accounts
-            .iter()
-            .skip(1)
-            .map(|shop| ("messages_of_the_shop", format!("{PATH}?shop={}", shop.address())));
+        let shops = self.visit.viewer.accounts.iter().skip(1).map(|shop| {
+            (
+                "messages_of_the_shop",
+                format!("{PATH}?shop={}", shop.address()),
+            )
+        });
         Ok(page.section("Order updates", [updates]).section(
             "Contacts",
             [
                 Block::Links(shops.collect()),
-                self.query.filter(PATH, [Field::new("text", "with", "Address")], "Write"),
+                self.query
+                    .filter(PATH, [Field::new("text", "with", "Address")], "Write"),
                 Block::table(("contacts", ""), ["account", "state"], rows),
             ],
         ))
     }
 
     async fn page(&self, mut head: Vec<Block>, draft: &str) -> Result<Document> {
-        let found = self.mailbox.read(self.thread, self.query.optional("after")?).await?;
-        let is_party =
-            self.order.as_ref().is_none_or(|order| [order.buyer, order.merchant].contains(&self.owner));
+        let found = self
+            .mailbox
+            .read(self.thread, self.query.optional("after")?)
+            .await?;
+        let is_party = self
+            .order
+            .as_ref()
+            .is_none_or(|order| [order.buyer, order.merchant].contains(&self.owner));
         let text = Field::new("textarea", "text", "Message")
             .value(draft)
             .hint("It is encrypted. The recipient can reply until you block it.");
-        head.extend(self.thread.filter(|_| is_party).map(|_| self.form(text, "Send the message")));
+        head.extend(
+            self.thread
+                .filter(|_| is_party)
+                .map(|_| self.form(text, "Send the message")),
+        );
         head.push(Block::table(
             ("messages", "There are no messages."),
             ["time", "thread", "written_by", "message"],
             found.letters.iter().map(|one| self.row(one)),
         ));
         head.push(Block::Links(
-            found.next.map(|next| ("more", self.query.url(PATH, &[("after", &next)]))).into_iter().collect(),
+            found
+                .next
+                .map(|next| ("more", self.query.url(PATH, &[("after", &next)])))
+                .into_iter()
+                .collect(),
         ));
         let title = match self.thread {
-            None => return self.overview(start(self.visit, "Messages").section("", head)).await,
+            None => {
+                return self
+                    .overview(start(self.visit, "Messages").section("", head))
+                    .await;
+            }
             Some(Thread::With(other)) => {
                 let options = [
                     ("neutral", "Neither follow nor block"),
@@ -130,13 +179,16 @@ impl Inbox<'_> {
             }
             Some(Thread::Order(id)) => tr!("Order {}", id),
         };
-        if is_party && self.order.as_ref().is_some_and(|order| order.state == OrderState::Disputed) {
-            let arbiters = self
-                .visit
-                .names
-                .members
-                .values()
-                .filter(|one| one.roles.contains(&Role::Arbiter) && one.status == Status::Active);
+        if is_party
+            && self
+                .order
+                .as_ref()
+                .is_some_and(|order| order.state == OrderState::Disputed)
+        {
+            let arbiters =
+                self.visit.names.members.values().filter(|one| {
+                    one.roles.contains(&Role::Arbiter) && one.status == Status::Active
+                });
             let field = Field::select(
                 "arbiter",
                 "Arbiter",
@@ -164,16 +216,31 @@ pub(crate) async fn respond(
         Some(id) => Some(find(visit, id).await?.order),
         None => None,
     };
-    let thread =
-        order.as_ref().map(|order| Thread::Order(order.id)).or(query.optional("with")?.map(Thread::With));
+    let thread = order
+        .as_ref()
+        .map(|order| Thread::Order(order.id))
+        .or(query.optional("with")?.map(Thread::With));
     let shop = order
         .as_ref()
         .filter(|order| order.buyer != own)
         .map(|order| order.merchant)
         .or(query.optional("shop")?);
-    let owner = shop.filter(|shop| visit.viewer.accounts.contains(shop)).unwrap_or(own);
-    let mailbox = visit.site.mailbox(key).ok_or_else(off)?.for_shop(owner, secret);
-    let inbox = Inbox { visit, query, mailbox, owner, thread, order };
+    let owner = shop
+        .filter(|shop| visit.viewer.accounts.contains(shop))
+        .unwrap_or(own);
+    let mailbox = visit
+        .site
+        .mailbox(key)
+        .ok_or_else(off)?
+        .for_shop(owner, secret);
+    let inbox = Inbox {
+        visit,
+        query,
+        mailbox,
+        owner,
+        thread,
+        order,
+    };
     let form = request.form().await?;
     let mut head = Vec::new();
     if request.is_post {
@@ -183,14 +250,24 @@ pub(crate) async fn respond(
             Err(failed) => head.extend(failed.blocks()),
         }
     }
-    if owner == own && visit.site.chain.latest_entry(&READERS, &own).await?.is_none() {
+    if owner == own
+        && visit
+            .site
+            .chain
+            .latest_entry(&READERS, &own)
+            .await?
+            .is_none()
+    {
         head.push(visit.forms(&["turn_on_messages"], ""));
     }
     match inbox.page(head, form.text("text")).await {
         // The service is down, and the user's text must not be lost.
         Err(failed) if !form.text("text").is_empty() => {
             let text = Field::new("textarea", "text", "Message").value(form.text("text"));
-            Ok(failed.document().section("", [inbox.form(text, "Send the message")]).into())
+            Ok(failed
+                .document()
+                .section("", [inbox.form(text, "Send the message")])
+                .into())
         }
         page => page.map(Reply::Page),
     }

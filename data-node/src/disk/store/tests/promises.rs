@@ -13,7 +13,11 @@ async fn a_piece_may_be_promised_any_number_of_times() {
             let at_ms = 1000 + round * 100 + n;
             let receipt = match store.locate(&key(&content)).unwrap() {
                 None => try_put(&store, &content, at_ms).await.unwrap(),
-                Some(_) => store.stamp(header(&content, at_ms)).await.unwrap().expect("it is promised"),
+                Some(_) => store
+                    .stamp(header(&content, at_ms))
+                    .await
+                    .unwrap()
+                    .expect("it is promised"),
             };
             assert_eq!(receipt.receipt.upload, upload(at_ms));
         }
@@ -28,13 +32,24 @@ async fn a_piece_may_be_promised_any_number_of_times() {
         disk = disk.killed();
     }
     let store = simulated(&disk, Arc::default()).unwrap();
-    store.follow(vec![FeedItem::Deleted(key(&content)), fenced(1999)], Some((5, 0)));
+    store.follow(
+        vec![FeedItem::Deleted(key(&content)), fenced(1999)],
+        Some((5, 0)),
+    );
     store.reconcile(
         vec![key(&content)],
-        PiecesKnown { committed: vec![], fenced_before_ms: 1999, deletion_held: false },
+        PiecesKnown {
+            committed: vec![],
+            fenced_before_ms: 1999,
+            deletion_held: false,
+        },
     );
     wait_idle(&store);
-    assert_eq!(content_of(&store, &content), content, "the last upload may still commit");
+    assert_eq!(
+        content_of(&store, &content),
+        content,
+        "the last upload may still commit"
+    );
 }
 
 /// A disk reports a missing piece if a commit relies on its receipt.
@@ -43,9 +58,14 @@ async fn a_commit_of_a_piece_that_is_absent_is_reported() {
     let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
     let (there, gone, ticketed) = (bytes(1), bytes(2), bytes(3));
     try_put(&store, &there, 1).await.unwrap();
-    let counted =
-        |content: &[u8], disk| FeedItem::Committed { chunk: key(content), counted: vec![DiskId(disk)] };
-    store.follow(vec![counted(&there, 1), counted(&gone, 1), counted(&ticketed, 2)], Some((5, 0)));
+    let counted = |content: &[u8], disk| FeedItem::Committed {
+        chunk: key(content),
+        counted: vec![DiskId(disk)],
+    };
+    store.follow(
+        vec![counted(&there, 1), counted(&gone, 1), counted(&ticketed, 2)],
+        Some((5, 0)),
+    );
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&gone)]);
 }
@@ -61,11 +81,22 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
     for content in &all {
         put(&disk, content).await;
     }
-    disk.follow(all.iter().map(|c| committed(c)).chain([fenced(3)]).collect(), Some((5, 0)));
+    disk.follow(
+        all.iter()
+            .map(|c| committed(c))
+            .chain([fenced(3)])
+            .collect(),
+        Some((5, 0)),
+    );
     let claimed = all.iter().find(|c| key(c).chunk.0[0] < 128).unwrap();
     disk.stamp(header(claimed, 30)).await.unwrap().unwrap();
     let pg = wmall_proto::PgId(0);
-    let released = |disk| FeedItem::Released { pool: PoolId(1), pg, pg_bits: 1, disk };
+    let released = |disk| FeedItem::Released {
+        pool: PoolId(1),
+        pg,
+        pg_bits: 1,
+        disk,
+    };
     disk.follow(vec![released(DiskId(77))], Some((6, 0)));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 40, "that was another disk");
@@ -80,5 +111,8 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
         assert_eq!(there.is_none(), goes, "{:?}", key(content));
     }
     let held = disk.reader.held(&key(claimed)).unwrap().unwrap();
-    assert_eq!((held.located.state, held.held_until_ms), (PieceState::Staged, 30));
+    assert_eq!(
+        (held.located.state, held.held_until_ms),
+        (PieceState::Staged, 30)
+    );
 }

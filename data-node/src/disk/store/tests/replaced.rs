@@ -5,8 +5,14 @@ use super::*;
 /// Flips a byte of a piece, checks that verification fails, and returns the piece's position.
 fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
     let located = store.locate(&key(content)).unwrap().unwrap();
-    disk.flip(&format!("{:010}.seg", located.position.segment), located.payload_offset() as usize + 10);
-    assert_eq!(store.look(&key(content)).unwrap(), Look::Bad(located.position));
+    disk.flip(
+        &format!("{:010}.seg", located.position.segment),
+        located.payload_offset() as usize + 10,
+    );
+    assert_eq!(
+        store.look(&key(content)).unwrap(),
+        Look::Bad(located.position)
+    );
     located.position
 }
 
@@ -59,5 +65,8 @@ async fn a_committed_piece_that_was_healed_is_not_reported_for_what_it_was() {
     let at = corrupt(&disk, &store, &content);
     store.found_bad(key(&content), at);
     assert_eq!(store.take_corrupt(9), [key(&content)]);
-    assert!(store.locate(&key(&content)).unwrap().is_some(), "it stays until another takes its place");
+    assert!(
+        store.locate(&key(&content)).unwrap().is_some(),
+        "it stays until another takes its place"
+    );
 }

@@ -12,11 +12,21 @@ const PIECE: u64 = 4096;
 
 fn large(disk: &SimDisk, view: Arc<MemoryStore>) -> Arc<DiskStore> {
     let (index, replay_from) = Index::load(view).unwrap();
-    let superblock = Superblock { incarnation: wmall_proto::Incarnation([7; 16]), key: [7u8; 32].into() };
+    let superblock = Superblock {
+        incarnation: wmall_proto::Incarnation([7; 16]),
+        key: [7u8; 32].into(),
+    };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let nonce = |number| [number as u8; 16];
-    let parts =
-        DiskParts { superblock, cluster: CLUSTER, disk, index, replay_from, segment_bytes: LONG, nonce };
+    let parts = DiskParts {
+        superblock,
+        cluster: CLUSTER,
+        disk,
+        index,
+        replay_from,
+        segment_bytes: LONG,
+        nonce,
+    };
     let store = DiskStore::assemble(&config(std::path::Path::new("/nowhere")), parts).unwrap();
     store.set_id(DiskId(1));
     Arc::new(store)
@@ -28,7 +38,10 @@ fn piece(n: u8) -> Vec<u8> {
 
 fn compact(store: &Arc<DiskStore>, segment: u64) -> bool {
     let (_open, stop) = mpsc::channel();
-    store.compactor(Ballast::new("/nowhere".into(), 0, 0)).compact(segment, 0.0, &stop).is_ok()
+    store
+        .compactor(Ballast::new("/nowhere".into(), 0, 0))
+        .compact(segment, 0.0, &stop)
+        .is_ok()
 }
 
 /// Commits pieces across several segments, deletes a few and compacts one segment. Returns the remaining
@@ -38,11 +51,22 @@ async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     for n in 0..60u8 {
         try_put(&store, &piece(n), 1).await.unwrap();
     }
-    store.follow((0..60u8).map(|n| committed(&piece(n))).chain([fenced(2)]).collect(), Some((5, 0)));
+    store.follow(
+        (0..60u8)
+            .map(|n| committed(&piece(n)))
+            .chain([fenced(2)])
+            .collect(),
+        Some((5, 0)),
+    );
     store.stamp(header(&piece(7), 9)).await.unwrap().unwrap();
     let deleted = |n: &u8| n.is_multiple_of(5);
-    store
-        .follow((0..60u8).filter(deleted).map(|n| FeedItem::Deleted(key(&piece(n)))).collect(), Some((6, 0)));
+    store.follow(
+        (0..60u8)
+            .filter(deleted)
+            .map(|n| FeedItem::Deleted(key(&piece(n))))
+            .collect(),
+        Some((6, 0)),
+    );
     wait_idle(&store);
     assert!(store.journal.segments().len() >= 4);
     assert!(compact(&store, 1));
@@ -71,7 +95,10 @@ fn assert_intact_or_reported(
         let key = key(&piece(n));
         let found = store.look(&key).unwrap();
         let good = matches!(found, Look::Good(_));
-        assert!(good || hit.contains(&n), "{context}: {n} is {found:?} and was not hit");
+        assert!(
+            good || hit.contains(&n),
+            "{context}: {n} is {found:?} and was not hit"
+        );
         if let Look::Bad(at) = found {
             store.found_bad(key, at);
         }
@@ -81,7 +108,10 @@ fn assert_intact_or_reported(
     for &n in kept {
         let key = key(&piece(n));
         let good = store.check(&key).unwrap() == PieceCheck::Good;
-        assert!(good || store.lost() || told.contains(&key), "{context}: {n} is gone without a word");
+        assert!(
+            good || store.lost() || told.contains(&key),
+            "{context}: {n} is gone without a word"
+        );
     }
 }
 
@@ -95,7 +125,8 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
     for &segment in &segments {
         for sector in (0..LONG as usize / SECTOR).step_by(3) {
             let from = (sector * SECTOR) as u64 / PIECE * PIECE;
-            let touches = |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + PIECE && s.3 > from;
+            let touches =
+                |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + PIECE && s.3 > from;
             let hit: BTreeSet<u8> = spans.iter().filter(touches).map(|s| s.0).collect();
             // Test with both a rebuilt index and the existing one.
             for view in [Arc::default(), Arc::new(view.as_flushed())] {
@@ -107,7 +138,9 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                 let mut told = BTreeSet::new();
                 assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
                 // The disk still accepts puts, and compaction can delete the damaged segment.
-                try_put(&store, &vec![200; 3000], 20).await.unwrap_or_else(|e| panic!("{context}: {e}"));
+                try_put(&store, &vec![200; 3000], 20)
+                    .await
+                    .unwrap_or_else(|e| panic!("{context}: {e}"));
                 if segment != *store.journal.segments().last().unwrap() {
                     if !compact(&store, segment) {
                         // A damaged committed piece pins the segment until the piece is replaced.
@@ -139,7 +172,12 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     // Give the disk a feed position, so that it knows these pieces are not committed.
     store.follow(Vec::new(), Some((1, 0)));
     wait_idle(&store);
-    let header = store.locate(&key(&long[1])).unwrap().unwrap().position.offset;
+    let header = store
+        .locate(&key(&long[1]))
+        .unwrap()
+        .unwrap()
+        .position
+        .offset;
     // Lose a sector in the 4 KiB block that holds the second header and the end of the first piece.
     disk.lose_sector("0000000000.seg", (header / PIECE * PIECE) as usize / SECTOR);
     assert!(compact(&store, 0));
@@ -147,11 +185,27 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     assert_eq!(store.take_corrupt(10), [key(&long[0])]);
     for content in &long[1..] {
         assert_eq!(store.check(&key(content)).unwrap(), PieceCheck::Good);
-        assert_eq!(store.reader.held(&key(content)).unwrap().unwrap().held_until_ms, 30);
+        assert_eq!(
+            store
+                .reader
+                .held(&key(content))
+                .unwrap()
+                .unwrap()
+                .held_until_ms,
+            30
+        );
     }
     drop(store);
     let store = large(&disk.killed(), Arc::default());
-    assert_eq!(store.reader.held(&key(&long[1])).unwrap().unwrap().held_until_ms, 30);
+    assert_eq!(
+        store
+            .reader
+            .held(&key(&long[1]))
+            .unwrap()
+            .unwrap()
+            .held_until_ms,
+        30
+    );
 }
 
 /// The only stamp of an upload is in an unreadable region, while its piece is intact in another segment.
@@ -170,14 +224,33 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
     store.stamp(header(&content, 40)).await.unwrap().unwrap();
     wait_idle(&store);
     let (segment, offset) = store.usage().end;
-    assert_eq!((segment, store.locate(&key(&content)).unwrap().unwrap().position.segment), (1, 0));
+    assert_eq!(
+        (
+            segment,
+            store
+                .locate(&key(&content))
+                .unwrap()
+                .unwrap()
+                .position
+                .segment
+        ),
+        (1, 0)
+    );
     fill_until(3).await;
     wait_idle(&store);
     disk.lose_sector("0000000001.seg", (offset / PIECE * PIECE) as usize / SECTOR);
     assert!(compact(&store, 1));
     drop(store);
     let store = large(&disk.killed(), Arc::default());
-    assert_eq!(store.reader.held(&key(&content)).unwrap().unwrap().held_until_ms, 40);
+    assert_eq!(
+        store
+            .reader
+            .held(&key(&content))
+            .unwrap()
+            .unwrap()
+            .held_until_ms,
+        40
+    );
 }
 
 /// A piece is put again while compaction copies the only segment that records the first upload's retention
@@ -197,7 +270,14 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
     try_put(&store, &content, 20).await.unwrap();
     compactor.carry(&carried).unwrap();
     compactor.finish(0).unwrap();
-    let mark = |store: &DiskStore| store.reader.held(&key(&content)).unwrap().unwrap().held_until_ms;
+    let mark = |store: &DiskStore| {
+        store
+            .reader
+            .held(&key(&content))
+            .unwrap()
+            .unwrap()
+            .held_until_ms
+    };
     assert_eq!(mark(&store), 30);
     drop((compactor, store));
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
@@ -217,11 +297,17 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     wait_idle(&store);
     let located = store.locate(&key(&bad)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
-    assert!(!store.discard_if_bad(&key(&good)).unwrap(), "on nobody's word but the disk's own");
+    assert!(
+        !store.discard_if_bad(&key(&good)).unwrap(),
+        "on nobody's word but the disk's own"
+    );
     assert!(store.discard_if_bad(&key(&bad)).unwrap());
     wait_idle(&store);
     store.take_corrupt(10);
-    let counted = |content: &[u8]| FeedItem::Committed { chunk: key(content), counted: vec![DiskId(1)] };
+    let counted = |content: &[u8]| FeedItem::Committed {
+        chunk: key(content),
+        counted: vec![DiskId(1)],
+    };
     store.follow(vec![counted(&bad), counted(&good)], Some((5, 0)));
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&bad)]);

@@ -12,14 +12,27 @@ use crate::plan::Reason;
 /// the slack to allow for rounding shares to whole slots.
 fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f64, f64) {
     let takes = |f: &&DiskFact| f.takes();
-    let weight: u32 = snapshot.disks.values().filter(takes).map(|f| f.candidate.weight).sum();
+    let weight: u32 = snapshot
+        .disks
+        .values()
+        .filter(takes)
+        .map(|f| f.candidate.weight)
+        .sum();
     let total: usize = before.values().sum();
     let (mut above, mut below) = (0.0, 0.0);
     for (disk, fact) in &snapshot.disks {
         let had = before.get(disk).copied().unwrap_or(0) as f64;
         let weight = f64::from(fact.candidate.weight) / f64::from(weight);
-        let share = if fact.takes() { total as f64 * weight } else { 0.0 };
-        let off = if fact.takes() { (share / 20.0).max(1.0) } else { 0.0 };
+        let share = if fact.takes() {
+            total as f64 * weight
+        } else {
+            0.0
+        };
+        let off = if fact.takes() {
+            (share / 20.0).max(1.0)
+        } else {
+            0.0
+        };
         above += (had - share - off).max(0.0);
         below += (share - off - had).max(0.0);
     }
@@ -37,7 +50,10 @@ fn slots_by_disk(snapshot: &Snapshot) -> BTreeMap<DiskId, usize> {
 /// Uses a fixed seed, because a few clusters exceed the bound: with weights of 80 to 110, about one drain in
 /// 10,000 moved 121 slots where 113 were needed.
 fn sample() -> ProptestConfig {
-    ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(256) }
+    ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        ..ProptestConfig::with_cases(256)
+    }
 }
 
 proptest! {

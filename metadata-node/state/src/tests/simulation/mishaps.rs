@@ -17,9 +17,17 @@ impl Sim {
     /// it. No data may be lost as a result. Pieces that the state machine does not count are ignored, since
     /// their disks may be about to drop them.
     pub(crate) fn fail_permanently(&mut self, disk: DiskId) {
-        let left = self.disks.iter().filter(|(id, d)| **id != disk && !d.dead).count();
-        let gone: UnavailableDisks =
-            self.disks.iter().filter(|(id, d)| **id == disk || d.dead).map(|d| *d.0).collect();
+        let left = self
+            .disks
+            .iter()
+            .filter(|(id, d)| **id != disk && !d.dead)
+            .count();
+        let gone: UnavailableDisks = self
+            .disks
+            .iter()
+            .filter(|(id, d)| **id == disk || d.dead)
+            .map(|d| *d.0)
+            .collect();
         let grades = self.m.state.grades(&gone).unwrap();
         let bears = grades.unavailable + grades.lost == 0;
         if self.disks[&disk].dead || left < self.scheme.width() || !bears {
@@ -57,14 +65,22 @@ impl Sim {
     /// Corrupts a random piece on a disk, whose node detects and reports it.
     pub(crate) fn rot(&mut self, disk: DiskId) {
         let there = self.disks.get_mut(&disk).unwrap();
-        let chunk =
-            there.pieces.keys().nth(self.rng.roll(there.pieces.len().max(1) as u64) as usize).copied();
+        let chunk = there
+            .pieces
+            .keys()
+            .nth(self.rng.roll(there.pieces.len().max(1) as u64) as usize)
+            .copied();
         if let Some(chunk) = chunk.filter(|_| there.alive) {
             there.pieces.remove(&chunk);
             self.harm += 1;
             self.rotted.insert((disk, chunk));
             self.damaged.insert(chunk);
-            self.m.run(Command::ReportBad { disk, chunks: vec![(SIM, chunk)] }).unwrap();
+            self.m
+                .run(Command::ReportBad {
+                    disk,
+                    chunks: vec![(SIM, chunk)],
+                })
+                .unwrap();
         }
     }
 }

@@ -10,7 +10,13 @@ impl Sim {
         if n <= 12 {
             self.m.register(n, n).unwrap();
             let (feed, feed_epoch) = (self.m.index, self.replays.epoch);
-            let joined = SimDisk { life: n, alive: true, feed, feed_epoch, ..SimDisk::default() };
+            let joined = SimDisk {
+                life: n,
+                alive: true,
+                feed,
+                feed_epoch,
+                ..SimDisk::default()
+            };
             self.disks.insert(DiskId(u32::from(n)), joined);
             self.joins += 1;
         }
@@ -18,12 +24,30 @@ impl Sim {
 
     /// Quarantines a disk, or releases it if it is already quarantined.
     pub(crate) fn quarantine_or_release(&mut self, disk: DiskId) {
-        if self.m.state.topology().disks[&disk].quarantined_ms.is_some() {
-            self.m.run(Command::Operate(Operate::Release { what: disk.to_string(), disk })).unwrap();
+        if self.m.state.topology().disks[&disk]
+            .quarantined_ms
+            .is_some()
+        {
+            self.m
+                .run(Command::Operate(Operate::Release {
+                    what: disk.to_string(),
+                    disk,
+                }))
+                .unwrap();
         } else {
             let incarnation = Incarnation([self.disks[&disk].life; 16]);
-            self.m.run(Command::Quarantine { disk, incarnation, why: "it lied".into() }).unwrap();
-            self.quarantines += u64::from(self.m.state.topology().disks[&disk].quarantined_ms.is_some());
+            self.m
+                .run(Command::Quarantine {
+                    disk,
+                    incarnation,
+                    why: "it lied".into(),
+                })
+                .unwrap();
+            self.quarantines += u64::from(
+                self.m.state.topology().disks[&disk]
+                    .quarantined_ms
+                    .is_some(),
+            );
         }
     }
 
@@ -57,21 +81,43 @@ impl Sim {
         let disks: Vec<DiskId> = self.disks.keys().copied().collect();
         let successor = disks[self.rng.roll(disks.len() as u64) as usize];
         let successor = Some(successor).filter(|s| *s != disk && self.rng.one_in(3));
-        let kind = if successor.is_some() { JobKind::Replace } else { JobKind::Drain };
-        let active =
-            self.m.state.jobs().into_iter().find(|j| !j.state.has_ended() && j.disks.contains(&disk));
-        let change = [JobChange::Pause, JobChange::Resume, JobChange::Cancel][self.rng.roll(3) as usize];
+        let kind = if successor.is_some() {
+            JobKind::Replace
+        } else {
+            JobKind::Drain
+        };
+        let active = self
+            .m
+            .state
+            .jobs()
+            .into_iter()
+            .find(|j| !j.state.has_ended() && j.disks.contains(&disk));
+        let change =
+            [JobChange::Pause, JobChange::Resume, JobChange::Cancel][self.rng.roll(3) as usize];
         let operate = match active {
-            Some(job) => Operate::ChangeJob { number: job.number, change },
+            Some(job) => Operate::ChangeJob {
+                number: job.number,
+                change,
+            },
             None => {
                 let what = disk.to_string();
                 let based_on = self.m.state.counters().1.jobs;
-                Operate::StartJob { kind, what, disks: vec![disk], successor, slots: 0, bytes: 0, based_on }
+                Operate::StartJob {
+                    kind,
+                    what,
+                    disks: vec![disk],
+                    successor,
+                    slots: 0,
+                    bytes: 0,
+                    based_on,
+                }
             }
         };
         // This may fail, since the successor may be part of another job.
         let _ = self.m.run(Command::Operate(operate));
         let ended: Vec<u64> = self.m.state.jobs().iter().map(|j| j.number).collect();
-        self.m.run(Command::Operate(Operate::EndJobs(ended))).unwrap();
+        self.m
+            .run(Command::Operate(Operate::EndJobs(ended)))
+            .unwrap();
     }
 }

@@ -10,14 +10,20 @@ impl Sim {
         let (topology, silent) = (self.m.state.topology(), self.silent());
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
         let slots_where = |good: &dyn Fn(DiskId) -> bool| -> usize {
-            let there = row.holders().filter(|(slot, disk)| good(*disk) && self.has(*disk, chunk, *slot));
+            let there = row
+                .holders()
+                .filter(|(slot, disk)| good(*disk) && self.has(*disk, chunk, *slot));
             there.map(|(slot, _)| slot).collect::<BTreeSet<_>>().len()
         };
-        let (live, all) = (slots_where(&|d| !silent.contains(&d)), slots_where(&|_| true));
+        let (live, all) = (
+            slots_where(&|d| !silent.contains(&d)),
+            slots_where(&|_| true),
+        );
         let (needed, width) = (self.scheme.needed(), self.scheme.width());
         let zone = |disk: &DiskId| &topology.nodes[&topology.disks[disk].node].zone;
         let zones = topology.disks.keys().map(zone).collect::<BTreeSet<_>>();
-        let most = |z| row.slots.iter().filter(|d| zone(d) == z).count() <= width.div_ceil(zones.len());
+        let most =
+            |z| row.slots.iter().filter(|d| zone(d) == z).count() <= width.div_ceil(zones.len());
         match live {
             _ if live < needed && all < needed => Grade::Lost,
             _ if live < needed => Grade::Unavailable,
@@ -36,7 +42,10 @@ impl Sim {
         let now = self.m.state.topology();
         match self.m.state.map_changes(self.follower.version) {
             Some(changes) => {
-                assert!(self.follower.change(changes), "seed {seed}: changes for another version");
+                assert!(
+                    self.follower.change(changes),
+                    "seed {seed}: changes for another version"
+                );
                 self.followed += 1;
             }
             None => self.follower = (*now).clone(),
@@ -47,7 +56,8 @@ impl Sim {
     /// Returns whether a corrupted piece of the chunk may still count. A piece lost before its commit is
     /// reported only once its disk sees the commit in the feed.
     fn has_unreported_corruption(&self, chunk: &ChunkId) -> bool {
-        let behind = |disk: &DiskId| self.disks[disk].feed < self.m.index || !self.disks[disk].alive;
+        let behind =
+            |disk: &DiskId| self.disks[disk].feed < self.m.index || !self.disks[disk].alive;
         self.rotted
             .iter()
             .any(|(disk, rotted)| rotted == chunk && !self.has_any(*disk, chunk) && behind(disk))
@@ -60,14 +70,20 @@ impl Sim {
         let mut sum = GradeCounts::default();
         for chunk in &self.committed {
             let unheard = self.has_unreported_corruption(chunk);
-            let Ok(QueryReply::Chunk(views)) = self.m.state.query(&Query::Chunk(*chunk), &silent) else {
+            let Ok(QueryReply::Chunk(views)) = self.m.state.query(&Query::Chunk(*chunk), &silent)
+            else {
                 panic!("seed {seed}: a committed chunk is not known")
             };
             let view = views.iter().find(|v| v.pool == SIM).unwrap();
             for piece in view.pieces.iter().filter(|p| p.state == PieceState::Live) {
                 let believed = !silent.contains(&piece.disk);
-                assert!(believed, "seed {seed}: {} is not believed, and counts", piece.disk);
-                let there = self.has(piece.disk, chunk, piece.slot) && self.disks[&piece.disk].alive;
+                assert!(
+                    believed,
+                    "seed {seed}: {} is not believed, and counts",
+                    piece.disk
+                );
+                let there =
+                    self.has(piece.disk, chunk, piece.slot) && self.disks[&piece.disk].alive;
                 assert!(
                     there || unheard,
                     "seed {seed}: slot {} of {chunk} counts on {}",
@@ -76,7 +92,11 @@ impl Sim {
                 );
             }
             // After a restore the pieces are unverified, so a lost chunk may be graded as merely unavailable.
-            let worst = if self.replays.restores > 0 { Grade::Unavailable } else { Grade::Lost };
+            let worst = if self.replays.restores > 0 {
+                Grade::Unavailable
+            } else {
+                Grade::Lost
+            };
             let recounted = self.recount(chunk).min(worst);
             assert!(
                 unheard || view.grade >= recounted,
@@ -85,10 +105,18 @@ impl Sim {
             );
             sum.add(view.grade, 1);
         }
-        assert_eq!(self.m.state.grades(&silent).unwrap(), sum, "seed {seed}: the tally and its parts");
+        assert_eq!(
+            self.m.state.grades(&silent).unwrap(),
+            sum,
+            "seed {seed}: the tally and its parts"
+        );
         for row in &self.m.state.topology().pools[&SIM].rows {
             let disks: BTreeSet<DiskId> = row.slots.iter().copied().collect();
-            assert_eq!(disks.len(), row.slots.len(), "seed {seed}: two slots on one disk");
+            assert_eq!(
+                disks.len(),
+                row.slots.len(),
+                "seed {seed}: two slots on one disk"
+            );
         }
     }
 
@@ -99,7 +127,10 @@ impl Sim {
         self.allow_deletion();
         let all: Vec<DiskId> = self.disks.keys().copied().collect();
         for &disk in &all {
-            if self.m.state.topology().disks[&disk].quarantined_ms.is_some() {
+            if self.m.state.topology().disks[&disk]
+                .quarantined_ms
+                .is_some()
+            {
                 self.quarantine_or_release(disk);
             }
             let there = self.disks.get_mut(&disk).unwrap();
@@ -107,16 +138,26 @@ impl Sim {
             // Dead disks have been down for longer than the grace period.
             (there.alive, there.since_ms) = (!there.dead, there.dead.then_some(0));
         }
-        self.m.run(Command::Operate(Operate::Undrain { what: "all".into(), disks: all.clone() })).unwrap();
+        self.m
+            .run(Command::Operate(Operate::Undrain {
+                what: "all".into(),
+                disks: all.clone(),
+            }))
+            .unwrap();
         for round in 0.. {
             // The commit feed may show a disk that it is missing a piece.
             all.iter().for_each(|&disk| self.follow(disk));
             let alive = all.iter().filter(|d| self.disks[d].alive);
-            let works = alive.copied().any(|d| !self.m.state.work_of(&[d]).is_empty());
+            let works = alive
+                .copied()
+                .any(|d| !self.m.state.work_of(&[d]).is_empty());
             let busy = self.plan(false) | works;
             all.iter().for_each(|&disk| self.fill(disk));
             self.check(seed);
-            let gone = self.committed.iter().any(|c| self.reachable(c) < self.scheme.needed());
+            let gone = self
+                .committed
+                .iter()
+                .any(|c| self.reachable(c) < self.scheme.needed());
             if !busy || gone {
                 break;
             }
@@ -124,7 +165,10 @@ impl Sim {
         }
         all.iter().for_each(|&disk| self.follow(disk));
         let grades = self.m.state.grades(&self.silent()).unwrap();
-        let gone = self.committed.iter().any(|c| self.reachable(c) < self.scheme.needed());
+        let gone = self
+            .committed
+            .iter()
+            .any(|c| self.reachable(c) < self.scheme.needed());
         if gone {
             // Wipes and corruption exceeded what the scheme tolerates. The reported grades were checked
             // above.
@@ -132,17 +176,26 @@ impl Sim {
             return;
         }
         let topology = self.m.state.topology();
-        let as_good =
-            if self.can_keep_the_zone_rule() { grades.stable } else { grades.stable + grades.warning };
+        let as_good = if self.can_keep_the_zone_rule() {
+            grades.stable
+        } else {
+            grades.stable + grades.warning
+        };
         assert_eq!(grades.total(), as_good, "seed {seed}: {grades:?}");
         for row in &topology.pools[&SIM].rows {
-            assert!(row.slots.iter().all(|d| !self.disks[d].dead), "seed {seed}: a slot on a dead disk");
+            assert!(
+                row.slots.iter().all(|d| !self.disks[d].dead),
+                "seed {seed}: a slot on a dead disk"
+            );
         }
         for (disk, there) in &self.disks {
             for (chunk, piece) in &there.pieces {
                 let (_, row) = topology.row_of(SIM, chunk).unwrap();
                 let wanted = row.involves(*disk) || !piece.committed;
-                assert!(wanted, "seed {seed}: {disk} keeps {chunk}, which it gave away");
+                assert!(
+                    wanted,
+                    "seed {seed}: {disk} keeps {chunk}, which it gave away"
+                );
             }
         }
         self.m.assert_same_after_reload();
@@ -155,10 +208,16 @@ impl Sim {
         let topology = self.m.state.topology();
         let mut zones: BTreeMap<&wmall_proto::ZoneName, usize> = BTreeMap::new();
         for (id, disk) in &self.disks {
-            let of_zone = zones.entry(&topology.nodes[&topology.disks[id].node].zone).or_default();
+            let of_zone = zones
+                .entry(&topology.nodes[&topology.disks[id].node].zone)
+                .or_default();
             *of_zone += usize::from(!disk.dead);
         }
         let (width, count) = (self.scheme.width(), zones.len());
-        zones.values().map(|disks| (*disks).min(width.div_ceil(count))).sum::<usize>() >= width
+        zones
+            .values()
+            .map(|disks| (*disks).min(width.div_ceil(count)))
+            .sum::<usize>()
+            >= width
     }
 }

@@ -45,12 +45,18 @@ impl Sim {
     /// Sends a commit and returns whether it was accepted. If so, asserts that all its chunks are readable,
     /// except those known to be damaged.
     pub(crate) fn send(&mut self, commit: Command) -> bool {
-        let Command::CommitFile { chunks, .. } = &commit else { panic!("no commit") };
+        let Command::CommitFile { chunks, .. } = &commit else {
+            panic!("no commit")
+        };
         let ids: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
         let number = (self.replays.accepted + self.replays.refused + self.m.index).to_be_bytes();
         let random = std::array::from_fn(|at| number.get(at).copied().unwrap_or(0));
         let request = RequestId::new(self.m.index + self.m.ahead_ms, random);
-        let envelope = Envelope { request: Some(request), by: None, command: commit };
+        let envelope = Envelope {
+            request: Some(request),
+            by: None,
+            command: commit,
+        };
         let answer = self.m.apply(vec![envelope.clone()]).remove(0);
         let taken = matches!(answer, Ok(Response::Committed(_)));
         self.replays.sent.push((envelope, answer));
@@ -58,7 +64,11 @@ impl Sim {
             for chunk in ids.iter().filter(|chunk| !self.damaged.contains(chunk)) {
                 let there = self.existing(chunk);
                 let enough = there >= self.scheme.needed();
-                assert!(enough, "seed {}: {chunk} is committed with {there} pieces", self.seed);
+                assert!(
+                    enough,
+                    "seed {}: {chunk} is committed with {there} pieces",
+                    self.seed
+                );
             }
             self.committed.extend(ids);
         }
@@ -77,15 +87,23 @@ impl Sim {
         if told.as_ref().is_err_and(|error| error.code.is_transient()) {
             return;
         }
-        let books =
-            |m: &Machine| (m.state.counters().1.files, m.state.counters().1.pools, m.state.topology());
+        let books = |m: &Machine| {
+            (
+                m.state.counters().1.files,
+                m.state.counters().1.pools,
+                m.state.topology(),
+            )
+        };
         let before = books(&self.m);
         let answer = self.m.apply(vec![envelope]).remove(0);
         if answer != told {
             assert_eq!(code(answer), Err(ErrorCode::RequestExpired));
             self.replays.expired += 1;
         }
-        assert!(books(&self.m) == before, "a request that was answered before took effect");
+        assert!(
+            books(&self.m) == before,
+            "a request that was answered before took effect"
+        );
     }
 
     /// Retries an earlier commit, or resends it as a new request, either with its old receipts or as a claim
@@ -102,7 +120,9 @@ impl Sim {
         if self.rng.one_in(3)
             && let Command::CommitFile { chunks, .. } = &mut commit
         {
-            chunks.iter_mut().for_each(|c| (c.promises, c.digests) = (vec![], vec![]));
+            chunks
+                .iter_mut()
+                .for_each(|c| (c.promises, c.digests) = (vec![], vec![]));
         }
         let taken = self.send(commit);
         self.replays.accepted += u64::from(taken);
@@ -114,7 +134,12 @@ impl Sim {
         let n = self.rng.roll(self.next.max(1));
         let (bucket, name) = ("s".parse().unwrap(), format!("n{n}").parse().unwrap());
         let (condition, purge) = (Condition::None, true);
-        let _ = self.m.run(Command::Name(NameCommand::Remove { bucket, name, condition, purge }));
+        let _ = self.m.run(Command::Name(NameCommand::Remove {
+            bucket,
+            name,
+            condition,
+            purge,
+        }));
     }
 
     /// Deletes the condemned chunks.
@@ -123,7 +148,8 @@ impl Sim {
         self.m.run(Command::DeleteChunks(condemned)).unwrap();
         let before = self.committed.len();
         let state = &self.m.state;
-        self.committed.retain(|chunk| state.chunk_record(SIM, chunk).unwrap().is_some());
+        self.committed
+            .retain(|chunk| state.chunk_record(SIM, chunk).unwrap().is_some());
         self.replays.deletions += (before - self.committed.len()) as u64;
     }
 
@@ -137,12 +163,17 @@ impl Sim {
     pub(crate) fn sweep(&mut self, disk: DiskId, asked: impl Fn(&SimPiece) -> bool) {
         let there = self.disks.get_mut(&disk).unwrap();
         let of_these = there.pieces.iter().filter(|(_, piece)| asked(piece));
-        let chunks: Vec<PoolChunk> = of_these.map(|(&chunk, _)| PoolChunk { pool: SIM, chunk }).collect();
+        let chunks: Vec<PoolChunk> = of_these
+            .map(|(&chunk, _)| PoolChunk { pool: SIM, chunk })
+            .collect();
         let known = self.m.state.pieces_known(disk, &chunks).unwrap();
         there.fenced_before_ms = there.fenced_before_ms.max(known.fenced_before_ms);
         for asked in chunks {
             if known.committed.contains(&asked) {
-                there.pieces.entry(asked.chunk).and_modify(|p| p.committed = true);
+                there
+                    .pieces
+                    .entry(asked.chunk)
+                    .and_modify(|p| p.committed = true);
             } else if !known.deletion_held {
                 there.release(&asked.chunk);
             }
@@ -162,7 +193,8 @@ impl Sim {
     /// again.
     pub(crate) fn snapshot_or_restore(&mut self) {
         if self.rng.one_in(3) || self.replays.saved.is_none() {
-            self.replays.saved = Some((self.m.pairs().into_iter().collect(), self.committed.clone()));
+            self.replays.saved =
+                Some((self.m.pairs().into_iter().collect(), self.committed.clone()));
             return;
         }
         let (pairs, committed) = self.replays.saved.clone().unwrap();
@@ -173,16 +205,27 @@ impl Sim {
         // Pieces deleted since the snapshot are gone, and chunks committed since are unknown.
         self.harm += 1;
         self.committed = committed;
-        let gone = self.committed.iter().filter(|chunk| self.existing(chunk) < self.scheme.needed());
+        let gone = self
+            .committed
+            .iter()
+            .filter(|chunk| self.existing(chunk) < self.scheme.needed());
         self.damaged.extend(gone.copied().collect::<Vec<_>>());
         self.late.clear();
         self.replays.sent.clear();
         // A data node discards the cluster map of an earlier metadata incarnation.
         self.follower = Topology::empty();
         let (epoch, rows_from) = (self.replays.epoch, self.m.index << 16);
-        self.m.run(Command::BeginEpoch { epoch, rows_from }).unwrap();
-        let lives: Vec<(u8, u8)> = self.disks.iter().map(|(id, d)| (id.0 as u8, d.life)).collect();
-        lives.into_iter().for_each(|(n, life)| drop(self.m.register(n, life).unwrap()));
+        self.m
+            .run(Command::BeginEpoch { epoch, rows_from })
+            .unwrap();
+        let lives: Vec<(u8, u8)> = self
+            .disks
+            .iter()
+            .map(|(id, d)| (id.0 as u8, d.life))
+            .collect();
+        lives
+            .into_iter()
+            .for_each(|(n, life)| drop(self.m.register(n, life).unwrap()));
         if self.rng.one_in(2) {
             self.allow_deletion();
         }
@@ -192,7 +235,11 @@ impl Sim {
     pub(crate) fn allow_deletion(&mut self) {
         if self.m.state.counters().1.deletion_held {
             self.replays.epoch += 1;
-            self.m.run(Command::AllowDeletion { epoch: self.replays.epoch }).unwrap();
+            self.m
+                .run(Command::AllowDeletion {
+                    epoch: self.replays.epoch,
+                })
+                .unwrap();
         }
     }
 }

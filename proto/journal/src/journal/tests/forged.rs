@@ -9,7 +9,12 @@ use crate::options::{Nonces, Options, Record};
 /// offset in its own header.
 fn planted(copy: &[u8], at: u64) -> Record {
     let payload = copy[at as usize..].to_vec();
-    Record { kind: 1, meta: 7u32.to_le_bytes().to_vec(), payload: vec![payload.into()], ..Record::default() }
+    Record {
+        kind: 1,
+        meta: 7u32.to_le_bytes().to_vec(),
+        payload: vec![payload.into()],
+        ..Record::default()
+    }
 }
 
 fn content(disk: &SimDisk, segment: &str) -> Vec<u8> {
@@ -24,7 +29,9 @@ fn donor(nonce: Nonces) -> Vec<u8> {
     let with = Options { nonce, ..options() };
     let journal = Journal::open(Arc::new(disk.clone()), with, |_| Ok(())).unwrap();
     for n in 0..12 {
-        journal.append_and_wait(vec![record(100 + n, 20 * n as usize)]).unwrap();
+        journal
+            .append_and_wait(vec![record(100 + n, 20 * n as usize)])
+            .unwrap();
     }
     drop(journal);
     content(&disk, "0000000000.seg")
@@ -41,11 +48,20 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
     let mut planted = planted(&copy, start);
     let room = (SEGMENT - start - 200) as usize;
     planted.payload = vec![planted.payload[0].slice(..room)];
-    let at = journal.append_and_wait(vec![record(0, 100), planted]).unwrap()[1];
-    assert_eq!(at, Position { segment: 0, offset: tail });
+    let at = journal
+        .append_and_wait(vec![record(0, 100), planted])
+        .unwrap()[1];
+    assert_eq!(
+        at,
+        Position {
+            segment: 0,
+            offset: tail
+        }
+    );
     drop(journal);
     let file = disk.open("0000000000.seg").unwrap();
-    file.write_at(&[vec![0u8; (start - tail) as usize].into()], tail).unwrap();
+    file.write_at(&[vec![0u8; (start - tail) as usize].into()], tail)
+        .unwrap();
     // The sync marker after the record, if any, did not reach the disk either.
     let end = tail + crate::format::record_size(4, room);
     let rest = (SEGMENT - crate::format::SEGMENT_FOOTER - end) as usize;
@@ -74,6 +90,9 @@ fn foreign_records_in_a_torn_payload_are_ignored() {
 #[test]
 fn a_payload_that_knew_the_nonce_would_pass_for_records() {
     let (strict, passed) = replay_forged_payload(options().nonce);
-    assert!(matches!(strict, Err(OpenError::Corrupt { .. })), "{strict:?}");
+    assert!(
+        matches!(strict, Err(OpenError::Corrupt { .. })),
+        "{strict:?}"
+    );
     assert!(passed.len() > 1, "{passed:?}");
 }

@@ -11,7 +11,11 @@ const LONG: u64 = 64 << 10;
 const IO_BLOCK: u64 = 4096;
 
 fn long() -> Options {
-    Options { segment_bytes: LONG, max_bytes: 100 * LONG, ..options() }
+    Options {
+        segment_bytes: LONG,
+        max_bytes: 100 * LONG,
+        ..options()
+    }
 }
 
 type Written = (u32, Position, u64);
@@ -37,7 +41,9 @@ fn written(disk: &SimDisk) -> Vec<Written> {
 fn hit(places: &[Written], segment: u64, sector: usize) -> BTreeSet<u32> {
     let from = (sector * SECTOR) as u64 / IO_BLOCK * IO_BLOCK;
     let touches = |at: u64, size: u64| at < from + IO_BLOCK && at + size > from;
-    let of = |(n, at, size): &Written| (at.segment == segment && touches(at.offset, *size)).then_some(*n);
+    let of = |(n, at, size): &Written| {
+        (at.segment == segment && touches(at.offset, *size)).then_some(*n)
+    };
     places.iter().filter_map(of).collect()
 }
 
@@ -72,14 +78,18 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
             let (journal, seen, named, unnamed) = open_skipping_damage(&disk);
             let lost: BTreeSet<u32> = all.difference(&seen).copied().collect();
             assert!(lost.is_subset(&hit), "{context}: {lost:?} of {hit:?}");
-            assert!(unnamed || lost.is_subset(&named), "{context}: {lost:?} are lost without a word");
+            assert!(
+                unnamed || lost.is_subset(&named),
+                "{context}: {lost:?} are lost without a word"
+            );
             // Only reads of affected records fail, and they fail with a media error.
             for (n, at, _) in places.iter().filter(|(n, ..)| seen.contains(n)) {
                 let length = record(*n, (*n as usize * 1237) % 9000).payload_length();
                 let read = journal.read_vec(at.segment, Journal::payload_offset(*at, 4), length);
                 assert!(read.is_ok() || hit.contains(n), "{context}: {n}");
                 assert!(
-                    read.is_ok() || read.is_err_and(|e| crate::IoFault::of(&e) == crate::IoFault::Medium),
+                    read.is_ok()
+                        || read.is_err_and(|e| crate::IoFault::of(&e) == crate::IoFault::Medium),
                     "{context}: {n}"
                 );
             }
@@ -94,15 +104,23 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                 let of_it = |n: &&u32| places.iter().any(|p| p.0 == **n && p.1.segment == segment);
                 let missed: BTreeSet<u32> = all.iter().filter(of_it).copied().collect();
                 let missed: BTreeSet<u32> = missed.difference(&scanned).copied().collect();
-                assert!(missed.is_subset(&hit) && (gaps > 0 || missed.is_empty()), "{context}: {missed:?}");
+                assert!(
+                    missed.is_subset(&hit) && (gaps > 0 || missed.is_empty()),
+                    "{context}: {missed:?}"
+                );
             }
             // The journal still accepts appends, and they survive a restart.
             for n in 100..110 {
-                journal.append_and_wait(vec![record(n, 5000)]).unwrap_or_else(|e| panic!("{context}: {e}"));
+                journal
+                    .append_and_wait(vec![record(n, 5000)])
+                    .unwrap_or_else(|e| panic!("{context}: {e}"));
             }
             drop(journal);
             let (_, again, ..) = open_skipping_damage(&disk);
-            assert!((100..110).all(|n| again.contains(&n)), "{context}: {again:?}");
+            assert!(
+                (100..110).all(|n| again.contains(&n)),
+                "{context}: {again:?}"
+            );
             assert!(seen.is_subset(&again), "{context}");
         }
     }
@@ -138,7 +156,10 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
             }
         }
     }
-    assert!(refused > 50 && opened > 50, "{refused} refused, {opened} opened");
+    assert!(
+        refused > 50 && opened > 50,
+        "{refused} refused, {opened} opened"
+    );
 }
 
 /// A segment has two copies of its header. If both are lost, the whole segment is a gap, and the other
@@ -154,7 +175,11 @@ fn a_segment_without_its_headers_is_lost_alone() {
         disk.lose_sector(&name, 0);
         disk.lose_sector(&name, LONG as usize / SECTOR - 1);
         let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
-        let others: BTreeSet<u32> = places.iter().filter(|p| p.1.segment != segment).map(|p| p.0).collect();
+        let others: BTreeSet<u32> = places
+            .iter()
+            .filter(|p| p.1.segment != segment)
+            .map(|p| p.0)
+            .collect();
         assert!(unnamed && seen == others, "segment {segment}: {seen:?}");
         let at = journal.append_and_wait(vec![record(100, 10)]).unwrap()[0];
         assert!(at.segment >= last && (at.segment > last || segment != last));
@@ -177,13 +202,26 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
         disk.lose_sector("0000000002.seg", sector);
     }
     let gaps = |from: Option<u64>| {
-        let replay_from = from.map(|segment| Position { segment, offset: SEGMENT_HEADER });
-        let (options, mut gaps) = (Options { replay_from, ..long() }, 0);
-        let open = Journal::open_damaged(Arc::new(disk.clone()), options, |_| Ok(()), |_| gaps += 1);
+        let replay_from = from.map(|segment| Position {
+            segment,
+            offset: SEGMENT_HEADER,
+        });
+        let (options, mut gaps) = (
+            Options {
+                replay_from,
+                ..long()
+            },
+            0,
+        );
+        let open =
+            Journal::open_damaged(Arc::new(disk.clone()), options, |_| Ok(()), |_| gaps += 1);
         drop(open.unwrap());
         gaps
     };
-    assert_eq!([None, Some(0), Some(2), Some(3), Some(last)].map(gaps), [1, 1, 1, 0, 0]);
+    assert_eq!(
+        [None, Some(0), Some(2), Some(3), Some(last)].map(gaps),
+        [1, 1, 1, 0, 0]
+    );
 }
 
 /// A torn tail is zeroed in block-aligned steps, so that an unreadable block is overwritten either completely
@@ -191,22 +229,35 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
 #[test]
 fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
     const TAIL: usize = 3 << 20;
-    let large = Options { segment_bytes: 6 << 20, max_bytes: 100 << 20, ..options() };
+    let large = Options {
+        segment_bytes: 6 << 20,
+        max_bytes: 100 << 20,
+        ..options()
+    };
     let disk = SimDisk::new();
     let open = |disk: &SimDisk| Journal::open(Arc::new(disk.clone()), large.clone(), |_| Ok(()));
-    let at = open(&disk).unwrap().append_and_wait(vec![record(0, 5100)]).unwrap()[0];
+    let at = open(&disk)
+        .unwrap()
+        .append_and_wait(vec![record(0, 5100)])
+        .unwrap()[0];
     let tail = at.offset + record(0, 5100).size();
     assert!(!tail.is_multiple_of(SECTOR as u64));
     let torn = vec![Bytes::from(vec![7u8; TAIL])];
     let file = disk.open("0000000000.seg").unwrap();
-    file.write_at(&torn, tail).and_then(|()| file.sync_data()).unwrap();
+    file.write_at(&torn, tail)
+        .and_then(|()| file.sync_data())
+        .unwrap();
     // These sectors would be partly overwritten by unaligned 1 MiB steps that start at the tail.
     for end in [1u64 << 20, 2 << 20] {
         disk.lose_sector("0000000000.seg", (tail + end) as usize / SECTOR);
     }
     let journal = open(&disk).unwrap();
     for end in [1u64 << 20, 2 << 20, TAIL as u64 - 4096] {
-        journal.read_vec(0, tail + end - 2048, 4096).unwrap().iter().for_each(|byte| assert_eq!(*byte, 0));
+        journal
+            .read_vec(0, tail + end - 2048, 4096)
+            .unwrap()
+            .iter()
+            .for_each(|byte| assert_eq!(*byte, 0));
     }
 }
 
@@ -229,11 +280,19 @@ fn an_unreadable_list_of_retired_segments_is_made_anew() {
 /// If much of a segment is unreadable, the whole disk counts as failed.
 #[test]
 fn a_segment_of_which_much_is_unreadable_is_an_error_of_the_disk() {
-    let large = Options { segment_bytes: 6 << 20, max_bytes: 100 << 20, ..options() };
+    let large = Options {
+        segment_bytes: 6 << 20,
+        max_bytes: 100 << 20,
+        ..options()
+    };
     let disk = SimDisk::new();
-    let open =
-        |disk: &SimDisk| Journal::open_damaged(Arc::new(disk.clone()), large.clone(), |_| Ok(()), |_| {});
-    open(&disk).unwrap().append_and_wait(vec![record(0, 5000)]).unwrap();
+    let open = |disk: &SimDisk| {
+        Journal::open_damaged(Arc::new(disk.clone()), large.clone(), |_| Ok(()), |_| {})
+    };
+    open(&disk)
+        .unwrap()
+        .append_and_wait(vec![record(0, 5000)])
+        .unwrap();
     for sector in 1..(6 << 20) / SECTOR - 1 {
         disk.lose_sector("0000000000.seg", sector);
     }

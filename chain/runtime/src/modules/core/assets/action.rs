@@ -94,8 +94,12 @@ impl fmt::Display for Act {
                 several => write!(f, "units of asset {asset} to {} accounts", several.len()),
             },
             Self::Create { name, .. } => write!(f, "a new asset, {name:?}"),
-            Self::Issue { asset, to, units } => write!(f, "{units} new units of asset {asset} for {to}"),
-            Self::Schedule { asset, to, units, .. } => {
+            Self::Issue { asset, to, units } => {
+                write!(f, "{units} new units of asset {asset} for {to}")
+            }
+            Self::Schedule {
+                asset, to, units, ..
+            } => {
                 write!(f, "{units} units of asset {asset} to {to}, later")
             }
             Self::Burn { asset, units } => write!(f, "{units} units of asset {asset} burnt"),
@@ -114,19 +118,37 @@ impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
             Self::Transfer { asset, outputs } => {
-                let total = outputs.iter().map(|(_, units)| *units).fold(0, u64::saturating_add);
+                let total = outputs
+                    .iter()
+                    .map(|(_, units)| *units)
+                    .fold(0, u64::saturating_add);
                 let to: Part = match outputs[..] {
                     [(to, _)] => to.into(),
                     _ => message!("{count} accounts", count = outputs.len()).into(),
                 };
-                say!("[Send|Sent] {amount} to {to}", amount = amount(asset, &total), to)
+                say!(
+                    "[Send|Sent] {amount} to {to}",
+                    amount = amount(asset, &total),
+                    to
+                )
             }
             Self::Create { name, .. } => say!("[Create|Created] the asset {name}", name),
             Self::Issue { asset, to, units } => {
-                say!("[Issue|Issued] {amount} to {to}", amount = amount(asset, units), to)
+                say!(
+                    "[Issue|Issued] {amount} to {to}",
+                    amount = amount(asset, units),
+                    to
+                )
             }
-            Self::Burn { asset, units } => say!("[Burn|Burnt] {amount}", amount = amount(asset, units)),
-            Self::Schedule { asset, to, units, at_ms } => {
+            Self::Burn { asset, units } => {
+                say!("[Burn|Burnt] {amount}", amount = amount(asset, units))
+            }
+            Self::Schedule {
+                asset,
+                to,
+                units,
+                at_ms,
+            } => {
                 let time = Time(*at_ms);
                 say!(
                     "[Send|Sent] {amount} to {to}, payable on {time}",
@@ -136,7 +158,10 @@ impl Action for Act {
                 )
             }
             Self::Cancel { transaction, .. } => {
-                say!("[Cancel|Cancelled] the scheduled transfer {id}", id = transaction.0)
+                say!(
+                    "[Cancel|Cancelled] the scheduled transfer {id}",
+                    id = transaction.0
+                )
             }
         }
     }
@@ -147,10 +172,12 @@ impl Action for Act {
 
     fn outgoing(&self, of: AssetId) -> u64 {
         match self {
-            Self::Transfer { asset, outputs } if *asset == of => {
-                outputs.iter().fold(0, |sum, (_, units)| sum.saturating_add(*units))
+            Self::Transfer { asset, outputs } if *asset == of => outputs
+                .iter()
+                .fold(0, |sum, (_, units)| sum.saturating_add(*units)),
+            Self::Burn { asset, units } | Self::Schedule { asset, units, .. } if *asset == of => {
+                *units
             }
-            Self::Burn { asset, units } | Self::Schedule { asset, units, .. } if *asset == of => *units,
             _ => 0,
         }
     }
@@ -168,11 +195,20 @@ impl Action for Act {
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        let Self::Transfer { outputs, .. } = self else { return None };
-        Some(Visibility { audience: Audience::Auditors, is_batch: outputs.len() > 1 })
+        let Self::Transfer { outputs, .. } = self else {
+            return None;
+        };
+        Some(Visibility {
+            audience: Audience::Auditors,
+            is_batch: outputs.len() > 1,
+        })
     }
 
     fn since(&self) -> u16 {
-        if matches!(self, Self::Cancel { .. }) { 4 } else { 0 }
+        if matches!(self, Self::Cancel { .. }) {
+            4
+        } else {
+            0
+        }
     }
 }

@@ -55,7 +55,9 @@ impl Module for Assets {
                 if !(1..=MAX_NAME).contains(&name.len()) || decimals > MAX_DECIMALS {
                     return Err(Code::OutOfBounds.into());
                 }
-                let id = context.create_asset(name, decimals, sender).ok_or(Code::Overflow)?;
+                let id = context
+                    .create_asset(name, decimals, sender)
+                    .ok_or(Code::Overflow)?;
                 context.emit("asset-created".into(), encode(&AssetCreated { asset: id }));
             }
             Act::Issue { asset, to, units } => {
@@ -72,16 +74,27 @@ impl Module for Assets {
                 context.burn(&sender, asset, units)?;
                 move_cover(context, asset, sender, None, units)?;
             }
-            Act::Schedule { asset, to, units, at_ms } => {
+            Act::Schedule {
+                asset,
+                to,
+                units,
+                at_ms,
+            } => {
                 let ahead = at_ms.saturating_sub(context.time.0);
                 if units == 0 || !(1..=MAX_AHEAD_MS).contains(&ahead) {
-                    let reason =
-                        "a scheduled transfer needs at least 1 unit and a time within the next ten years";
+                    let reason = "a scheduled transfer needs at least 1 unit and a time within the next ten years";
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
                 context.check_account(&to)?;
                 context.transfer((&sender, &scheduled()), asset, units)?;
-                begin_escrow(context, asset, Escrow { units, until_ms: at_ms })?;
+                begin_escrow(
+                    context,
+                    asset,
+                    Escrow {
+                        units,
+                        until_ms: at_ms,
+                    },
+                )?;
                 let due = encode(&(asset, to, units));
                 if context.protocol() >= 4 {
                     context.appoint(to);
@@ -95,7 +108,15 @@ impl Module for Assets {
                     .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
                     .filter(|_| context.time.0 < at_ms);
                 let (asset, _, units): Self::Due = decoded(&due.ok_or(Error::NotScheduled)?)?;
-                end_escrow(context, asset, sender, Escrow { units, until_ms: at_ms })?;
+                end_escrow(
+                    context,
+                    asset,
+                    sender,
+                    Escrow {
+                        units,
+                        until_ms: at_ms,
+                    },
+                )?;
                 Self::run_due((asset, sender, units), context)?;
             }
         }
@@ -104,7 +125,11 @@ impl Module for Assets {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         let (asset, to, units) = due;
-        let to = if crate::members::is_frozen(context, &context.sender) { context.sender } else { to };
+        let to = if crate::members::is_frozen(context, &context.sender) {
+            context.sender
+        } else {
+            to
+        };
         let pot = context.pot(SCHEDULED);
         context.transfer((&pot, &to), asset, units)?;
         move_cover(context, asset, context.sender, Some(to), units)

@@ -33,7 +33,12 @@ impl Ready {
         (key, signer): (PublicKey, &dyn Signer),
     ) -> Self {
         let signature = signer.sign(&Self::signed(chain, epoch, &address));
-        Self { key, epoch, address, signature }
+        Self {
+            key,
+            epoch,
+            address,
+            signature,
+        }
     }
 
     fn signed(chain: &ChainId, epoch: Epoch, address: &String) -> [u8; 32] {
@@ -41,8 +46,16 @@ impl Ready {
     }
 
     pub(super) fn is_valid(&self, chain: &ChainId, now: Epoch) -> bool {
-        let is_new = now.0.checked_sub(self.epoch.0).is_some_and(|age| age <= REMEMBERED);
-        is_new && Zip215.check(&self.key, &Self::signed(chain, self.epoch, &self.address), &self.signature)
+        let is_new = now
+            .0
+            .checked_sub(self.epoch.0)
+            .is_some_and(|age| age <= REMEMBERED);
+        is_new
+            && Zip215.check(
+                &self.key,
+                &Self::signed(chain, self.epoch, &self.address),
+                &self.signature,
+            )
     }
 }
 
@@ -63,7 +76,11 @@ pub struct Support {
 impl Support {
     /// Creates and signs an announcement. `signer` must hold the private key of `key`.
     pub fn sign(chain: &ChainId, newest: u16, (key, signer): (PublicKey, &dyn Signer)) -> Self {
-        Self { key, newest, signature: signer.sign(&Self::signed(chain, newest)) }
+        Self {
+            key,
+            newest,
+            signature: signer.sign(&Self::signed(chain, newest)),
+        }
     }
 
     fn signed(chain: &ChainId, newest: u16) -> [u8; 32] {
@@ -72,7 +89,12 @@ impl Support {
 
     /// Whether this is a valid announcement that covers `protocol`.
     pub fn covers(&self, chain: &ChainId, protocol: u16) -> bool {
-        self.newest >= protocol && Zip215.check(&self.key, &Self::signed(chain, self.newest), &self.signature)
+        self.newest >= protocol
+            && Zip215.check(
+                &self.key,
+                &Self::signed(chain, self.newest),
+                &self.signature,
+            )
     }
 }
 
@@ -137,25 +159,39 @@ impl Act {
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Membership { keys, .. } => {
-                say!("[Choose|Chose] a set of {count} validators", count = keys.len())
-                    .note("validators", Part::keys(keys))
-            }
+            Self::Membership { keys, .. } => say!(
+                "[Choose|Chose] a set of {count} validators",
+                count = keys.len()
+            )
+            .note("validators", Part::keys(keys)),
             Self::Parameters(_) => say!("Set the chain's parameters and fees"),
-            Self::Upgrade { protocol, .. } => say!("[Activate|Activated] protocol {protocol}", protocol),
+            Self::Upgrade { protocol, .. } => {
+                say!("[Activate|Activated] protocol {protocol}", protocol)
+            }
             Self::ModuleParameters(all) => {
                 let changes = all.iter().map(|(name, value)| {
-                    message!("{name} to {value}", name, value = parameter_value(name, *value))
+                    message!(
+                        "{name} to {value}",
+                        name,
+                        value = parameter_value(name, *value)
+                    )
                 });
                 say!("Set {changes}", changes = Part::list(changes))
             }
-            Self::Permit { account, permitted: true } => {
-                say!("[Grant|Granted] a permit to {account}", account)
-                    .note("address", Part::Id(account.address()))
+            Self::Permit {
+                account,
+                permitted: true,
+            } => say!("[Grant|Granted] a permit to {account}", account)
+                .note("address", Part::Id(account.address())),
+            Self::Permit { account, .. } => {
+                say!("[Withdraw|Withdrew] the permit of {account}", account)
             }
-            Self::Permit { account, .. } => say!("[Withdraw|Withdrew] the permit of {account}", account),
             Self::SpendFees { asset, to, units } => {
-                say!("[Pay|Paid] {amount} of the collected fees to {to}", amount = amount(asset, units), to)
+                say!(
+                    "[Pay|Paid] {amount} of the collected fees to {to}",
+                    amount = amount(asset, units),
+                    to
+                )
             }
         }
     }
@@ -185,13 +221,21 @@ impl Action for Act {
     }
 
     fn is_protective(&self) -> bool {
-        matches!(self, Self::Permit { permitted: false, .. })
+        matches!(
+            self,
+            Self::Permit {
+                permitted: false,
+                ..
+            }
+        )
     }
 }
 
 /// Returns a parameter's value with its description, which has the unit.
 fn parameter_value(name: &str, value: u64) -> Part {
-    let known = wmall_ledger::Runtime::parameters(&crate::Modules).iter().find(|known| known.name == name);
+    let known = wmall_ledger::Runtime::parameters(&crate::Modules)
+        .iter()
+        .find(|known| known.name == name);
     known.map_or(value.into(), |known| {
         message!("{value} ({about})", value, about = Part::term(known.about)).into()
     })

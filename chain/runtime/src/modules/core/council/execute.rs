@@ -8,20 +8,35 @@ use super::error::Error;
 use crate::modules::prelude::*;
 use crate::wmall::{faulty, is_handed_over};
 
-pub(super) fn upgrade(protocol: u16, support: &[Support], context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn upgrade(
+    protocol: u16,
+    support: &[Support],
+    context: &mut Context<'_, '_>,
+) -> Outcome {
     // Until all validators are proven to know this action, the result must be that of a release that does not.
     let current = context.protocol();
-    let fail = |failure: Failure| if current == 1 { Code::Malformed.into() } else { failure };
+    let fail = |failure: Failure| {
+        if current == 1 {
+            Code::Malformed.into()
+        } else {
+            failure
+        }
+    };
     if context.sender != council() {
         return Err(fail(Code::NotCouncil.into()));
     }
     if Some(protocol) != current.checked_add(1) {
-        let reason = format!("the chain runs protocol {current}, so it cannot activate protocol {protocol}");
+        let reason =
+            format!("the chain runs protocol {current}, so it cannot activate protocol {protocol}");
         return Err(context.reject(fail(Code::OutOfBounds.into()), reason));
     }
     // Two thirds of the seats decide on an upgrade, so a single one must not be able to block it.
     let keys = context.seats().keys;
-    let mut tolerated = if is_handed_over(context) { faulty(keys.len()) } else { 0 };
+    let mut tolerated = if is_handed_over(context) {
+        faulty(keys.len())
+    } else {
+        0
+    };
     for key in keys {
         let announced = support.iter().find(|support| support.key == key);
         if !announced.is_some_and(|support| support.covers(&context.chain, protocol)) {
@@ -29,7 +44,10 @@ pub(super) fn upgrade(protocol: u16, support: &[Support], context: &mut Context<
                 tolerated = left;
                 continue;
             }
-            let reason = format!("validator {} has not announced protocol {protocol}", show_key(&key));
+            let reason = format!(
+                "validator {} has not announced protocol {protocol}",
+                show_key(&key)
+            );
             return Err(context.reject(fail(Error::UnsupportedProtocol.into()), reason));
         }
     }
@@ -43,12 +61,18 @@ pub(super) fn change_members(
 ) -> Outcome {
     if keys.len() > MAX_VALIDATORS {
         return Err(context
-            .reject(Code::OutOfBounds, format!("a chain has at most {MAX_VALIDATORS} validators"))
+            .reject(
+                Code::OutOfBounds,
+                format!("a chain has at most {MAX_VALIDATORS} validators"),
+            )
             .into());
     }
     let seats = context.seats();
     for key in keys.iter().filter(|key| !seats.keys.contains(key)) {
-        let ready = joining.iter().find(|ready| ready.key == *key).ok_or(Code::NotReady)?;
+        let ready = joining
+            .iter()
+            .find(|ready| ready.key == *key)
+            .ok_or(Code::NotReady)?;
         ensure(ready.is_valid(&context.chain, seats.epoch), Code::NotReady)?;
         ensure(context.set_address(key, &ready.address), Code::OutOfBounds)?;
     }

@@ -40,17 +40,31 @@ impl Module for Council {
     type Section = Section;
 
     /// Permits the accounts that the section lists, and those that the rest of the genesis names.
-    fn launch(section: Section, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {
+    fn launch(
+        section: Section,
+        genesis: &Genesis,
+        launch: &mut Launch<'_>,
+    ) -> Result<(), BadGenesis> {
         let members = genesis.council.keys.iter().map(AccountId::of);
-        let of_assets = genesis
-            .assets
-            .iter()
-            .flat_map(|asset| asset.balances.iter().map(|(holder, _)| *holder).chain([asset.issuer]));
-        section.permits.into_iter().chain(members).chain(of_assets).try_for_each(|account| {
-            launch.run(COUNCIL_MODULE, |context| {
-                context.set_permit(&account, true).map_err(|fault| fault.to_string())
+        let of_assets = genesis.assets.iter().flat_map(|asset| {
+            asset
+                .balances
+                .iter()
+                .map(|(holder, _)| *holder)
+                .chain([asset.issuer])
+        });
+        section
+            .permits
+            .into_iter()
+            .chain(members)
+            .chain(of_assets)
+            .try_for_each(|account| {
+                launch.run(COUNCIL_MODULE, |context| {
+                    context
+                        .set_permit(&account, true)
+                        .map_err(|fault| fault.to_string())
+                })
             })
-        })
     }
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -58,7 +72,9 @@ impl Module for Council {
             Act::Upgrade { protocol, support } => upgrade(protocol, &support, context),
             _ if context.sender != council() => Err(Code::NotCouncil.into()),
             Act::Membership { keys, joining } => change_members(keys, &joining, context),
-            Act::Parameters(next) => context.change_parameters(&next).map_err(|_| Code::OutOfBounds.into()),
+            Act::Parameters(next) => context
+                .change_parameters(&next)
+                .map_err(|_| Code::OutOfBounds.into()),
             Act::ModuleParameters(changes) => context
                 .change_module_parameters(changes)
                 .map_err(|why| context.reject(Code::OutOfBounds, why).into()),

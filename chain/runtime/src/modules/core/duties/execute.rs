@@ -17,20 +17,32 @@ pub fn is_noted(state: &dyn State, evidence: &Evidence) -> Result<bool, StateErr
 
 /// Returns the table key for evidence: one entry per epoch and validator index.
 fn place(evidence: &Evidence) -> Vec<u8> {
-    encode(&Equivocation { epoch: evidence.first.vote.epoch.0, validator: evidence.seat.0 })
+    encode(&Equivocation {
+        epoch: evidence.first.vote.epoch.0,
+        validator: evidence.seat.0,
+    })
 }
 
 pub(super) fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Outcome {
     let evidence = Evidence::decode(bytes).map_err(|_| Code::Malformed)?;
     let epoch = evidence.first.vote.epoch;
     let set = context.validators_of(epoch).ok_or(Code::BadEvidence)?;
-    evidence.verify(&context.chain, &set, &Zip215).map_err(|_| Code::BadEvidence)?;
+    evidence
+        .verify(&context.chain, &set, &Zip215)
+        .map_err(|_| Code::BadEvidence)?;
     let place = place(&evidence);
-    if context.read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS, &place).is_none() {
+    if context
+        .read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS, &place)
+        .is_none()
+    {
         let id = context.id.0;
         context.write(DUTIES_MODULE, EQUIVOCATIONS, &place, &id);
         context.emit("equivocation".into(), place);
-        if let Some(key) = set.keys().get(usize::from(evidence.seat.0)).filter(|_| is_handed_over(context)) {
+        if let Some(key) = set
+            .keys()
+            .get(usize::from(evidence.seat.0))
+            .filter(|_| is_handed_over(context))
+        {
             Request::Punish(*key).send(context, GOV_MODULE)?;
         }
     }

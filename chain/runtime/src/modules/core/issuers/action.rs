@@ -63,18 +63,34 @@ pub(crate) enum Event {
     /// An asset has a new issuer.
     IssuerChanged { asset: AssetId, issuer: AccountId },
     /// An issuer has frozen or unfrozen an account.
-    Frozen { asset: AssetId, account: AccountId, frozen: bool },
+    Frozen {
+        asset: AssetId,
+        account: AccountId,
+        frozen: bool,
+    },
 }
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
             Self::Create { name, terms, .. } => {
-                say!("[Create|Created] the asset {symbol} ({name})", symbol = &terms.symbol, name)
+                say!(
+                    "[Create|Created] the asset {symbol} ({name})",
+                    symbol = &terms.symbol,
+                    name
+                )
             }
-            Self::SetSymbol { asset, symbol } => say!("Set the symbol of {asset} to {symbol}", asset, symbol),
-            Self::SetIssuer { asset, issuer } => say!("Set the issuer of {asset} to {issuer}", asset, issuer),
-            Self::Freeze { asset, account, frozen: true } => {
+            Self::SetSymbol { asset, symbol } => {
+                say!("Set the symbol of {asset} to {symbol}", asset, symbol)
+            }
+            Self::SetIssuer { asset, issuer } => {
+                say!("Set the issuer of {asset} to {issuer}", asset, issuer)
+            }
+            Self::Freeze {
+                asset,
+                account,
+                frozen: true,
+            } => {
                 say!("[Freeze|Froze] {asset} of {account}", asset, account)
             }
             Self::Freeze { asset, account, .. } => {
@@ -85,7 +101,10 @@ impl Action for Act {
 
     fn named(self) -> Vec<AccountId> {
         match self {
-            Self::SetIssuer { issuer: account, .. } | Self::Freeze { account, .. } => vec![account],
+            Self::SetIssuer {
+                issuer: account, ..
+            }
+            | Self::Freeze { account, .. } => vec![account],
             Self::Create { .. } | Self::SetSymbol { .. } => Vec::new(),
         }
     }

@@ -5,7 +5,9 @@ mod error;
 mod execute;
 mod query;
 
-use wmall_ledger::{ASSET_TERMS, AssetTerms, BadGenesis, Genesis, Launch, MAX_NAME, SYMBOLS, is_symbol};
+use wmall_ledger::{
+    ASSET_TERMS, AssetTerms, BadGenesis, Genesis, Launch, MAX_NAME, SYMBOLS, is_symbol,
+};
 
 pub use self::action::Act;
 use self::action::{Event, NAME};
@@ -55,7 +57,11 @@ impl Module for Issuers {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let event = match act {
-            Act::Create { name, decimals, terms } => {
+            Act::Create {
+                name,
+                decimals,
+                terms,
+            } => {
                 let is_name = is_text(&name, MAX_NAME);
                 if !is_name || decimals > MAX_DECIMALS || terms.cap == Some(0) {
                     let reason = format!(
@@ -64,15 +70,29 @@ impl Module for Issuers {
                     );
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
-                let asset = context.create_asset(name, decimals, context.sender).ok_or(Code::Overflow)?;
+                let asset = context
+                    .create_asset(name, decimals, context.sender)
+                    .ok_or(Code::Overflow)?;
                 context.set_terms(asset, &terms)?;
-                Event::Defined { asset, symbol: terms.symbol }
+                Event::Defined {
+                    asset,
+                    symbol: terms.symbol,
+                }
             }
             Act::SetSymbol { asset, symbol } => {
                 check_issuer(asset, context)?;
-                ensure(context.get(&ASSET_TERMS, &asset).is_none(), Error::HasSymbol)?;
-                context
-                    .set_terms(asset, &AssetTerms { symbol: symbol.clone(), cap: None, freezable: false })?;
+                ensure(
+                    context.get(&ASSET_TERMS, &asset).is_none(),
+                    Error::HasSymbol,
+                )?;
+                context.set_terms(
+                    asset,
+                    &AssetTerms {
+                        symbol: symbol.clone(),
+                        cap: None,
+                        freezable: false,
+                    },
+                )?;
                 Event::Defined { asset, symbol }
             }
             Act::SetIssuer { asset, issuer } => {
@@ -81,29 +101,62 @@ impl Module for Issuers {
                 context.appoint(issuer);
                 Event::IssuerChanged { asset, issuer }
             }
-            Act::Freeze { asset, account, frozen } => {
+            Act::Freeze {
+                asset,
+                account,
+                frozen,
+            } => {
                 check_issuer(asset, context)?;
-                if !context.get(&ASSET_TERMS, &asset).is_some_and(|terms| terms.freezable) {
+                if !context
+                    .get(&ASSET_TERMS, &asset)
+                    .is_some_and(|terms| terms.freezable)
+                {
                     return Err(Error::NotFreezable.into());
                 }
                 context.set_frozen(asset, &account, frozen)?;
-                Event::Frozen { asset, account, frozen }
+                Event::Frozen {
+                    asset,
+                    account,
+                    frozen,
+                }
             }
         };
         emit(context, NAME, &event);
         Ok(())
     }
 
-    fn launch(section: Section, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {
-        let assets: Vec<_> = (launch.first_asset().0..u32::MAX).map(AssetId).zip(&genesis.assets).collect();
-        for FirstTerms { name, symbol, cap, freezable } in section.assets {
+    fn launch(
+        section: Section,
+        genesis: &Genesis,
+        launch: &mut Launch<'_>,
+    ) -> Result<(), BadGenesis> {
+        let assets: Vec<_> = (launch.first_asset().0..u32::MAX)
+            .map(AssetId)
+            .zip(&genesis.assets)
+            .collect();
+        for FirstTerms {
+            name,
+            symbol,
+            cap,
+            freezable,
+        } in section.assets
+        {
             launch.run(ISSUERS_MODULE, |context| {
                 let (id, _) = assets
                     .iter()
-                    .find(|(id, asset)| asset.name == name && context.get(&ASSET_TERMS, id).is_none())
+                    .find(|(id, asset)| {
+                        asset.name == name && context.get(&ASSET_TERMS, id).is_none()
+                    })
                     .ok_or_else(|| format!("[[assets]] has no further asset named {name:?}"))?;
                 context
-                    .set_terms(*id, &AssetTerms { symbol, cap, freezable })
+                    .set_terms(
+                        *id,
+                        &AssetTerms {
+                            symbol,
+                            cap,
+                            freezable,
+                        },
+                    )
                     .map_err(|error| format!("{name:?}: {error}"))
             })?;
         }
@@ -117,7 +170,14 @@ impl Module for Issuers {
                     return Ok(());
                 }
                 context
-                    .set_terms(*id, &AssetTerms { symbol, cap: None, freezable: false })
+                    .set_terms(
+                        *id,
+                        &AssetTerms {
+                            symbol,
+                            cap: None,
+                            freezable: false,
+                        },
+                    )
                     .map_err(|error| error.to_string())
             })
         })
@@ -125,11 +185,20 @@ impl Module for Issuers {
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
         for id in (0..state.asset_count()?).map(AssetId) {
-            let Some(AssetInfo { asset, terms: Some(terms), .. }) = info(state, id)? else { continue };
+            let Some(AssetInfo {
+                asset,
+                terms: Some(terms),
+                ..
+            }) = info(state, id)?
+            else {
+                continue;
+            };
             if terms.cap.is_some_and(|cap| asset.supply > cap)
                 || state.get(&SYMBOLS, &terms.symbol)? != Some(id)
             {
-                return Ok(Some(format!("asset {id} exceeds its cap, or its symbol names another asset")));
+                return Ok(Some(format!(
+                    "asset {id} exceeds its cap, or its symbol names another asset"
+                )));
             }
         }
         Ok(None)

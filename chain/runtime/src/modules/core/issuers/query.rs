@@ -61,12 +61,17 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Asset(id) => Response::Asset(info(state, id)?),
-            Self::Symbol(symbol) => {
-                Response::Asset(state.get(&SYMBOLS, &symbol)?.map_or(Ok(None), |id| info(state, id))?)
-            }
+            Self::Symbol(symbol) => Response::Asset(
+                state
+                    .get(&SYMBOLS, &symbol)?
+                    .map_or(Ok(None), |id| info(state, id))?,
+            ),
             Self::Assets { from } => {
                 let ids = (from..state.asset_count()?).take(PAGE).map(AssetId);
-                Response::Assets(ids.filter_map(|id| info(state, id).transpose()).collect::<Result<_, _>>()?)
+                Response::Assets(
+                    ids.filter_map(|id| info(state, id).transpose())
+                        .collect::<Result<_, _>>()?,
+                )
             }
             Self::Frozen { asset, account } => {
                 Response::Frozen(state.get(&FROZEN, &(asset, account.prefix()))?.is_some())

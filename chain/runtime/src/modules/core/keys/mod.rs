@@ -24,9 +24,15 @@ impl Module for Keys {
             && context
                 .account(&account)
                 .is_some_and(|before| before.keys().0.iter().any(|key| !keys.contains(key)));
-        context.set_keys(keys, threshold).map_err(|_| Code::BadKeys)?;
+        context
+            .set_keys(keys, threshold)
+            .map_err(|_| Code::BadKeys)?;
         if retires_a_key {
-            let notice = KeyReplaced { account, reader_key: None, address_key: None };
+            let notice = KeyReplaced {
+                account,
+                reader_key: None,
+                address_key: None,
+            };
             call(context, RECOVERY_MODULE, &notice).and_then(|()| notice.announce(context))
         } else {
             Ok(())

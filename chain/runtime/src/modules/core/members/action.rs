@@ -39,7 +39,10 @@ pub enum Act {
     /// A member ends its own membership. A merchant's deposit covers its points for the claim period.
     Leave,
     /// The council lets a member sell reports on the shops that opt in, or ends that.
-    SetDataProvider { account: AccountId, is_admitted: bool },
+    SetDataProvider {
+        account: AccountId,
+        is_admitted: bool,
+    },
 }
 
 impl Act {
@@ -56,13 +59,22 @@ pub(crate) enum Event {
     /// A member was admitted, or its status has changed.
     Member(Member),
     /// A staff key has this right from now on, or none.
-    Staff { merchant: AccountId, account: AccountId, right: Option<Right> },
+    Staff {
+        merchant: AccountId,
+        account: AccountId,
+        right: Option<Right>,
+    },
 }
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Admit { name, roles, deposit, account } => {
+            Self::Admit {
+                name,
+                roles,
+                deposit,
+                account,
+            } => {
                 let roles = Part::list(roles.iter().map(Part::term));
                 match deposit {
                     0 => say!("[Admit|Admitted] {name} as {roles}", name, roles),
@@ -76,20 +88,38 @@ impl Action for Act {
                 .note("account", account)
             }
             Self::SetStatus { account, status } => {
-                say!("Set the status of {account} to {status}", account, status = Part::term(status))
+                say!(
+                    "Set the status of {account} to {status}",
+                    account,
+                    status = Part::term(status)
+                )
             }
             Self::Delegate { account, right, .. } => {
-                say!("[Add|Added] {account} to the {right} staff", account, right = Part::term(right))
+                say!(
+                    "[Add|Added] {account} to the {right} staff",
+                    account,
+                    right = Part::term(right)
+                )
             }
             Self::Dismiss { account } => say!("[Remove|Removed] {account} from the staff", account),
             Self::Sponsor { account, units } => {
-                say!("[Raise|Raised] the allowance of {account} to {units}", account, units)
+                say!(
+                    "[Raise|Raised] the allowance of {account} to {units}",
+                    account,
+                    units
+                )
             }
-            Self::SetDataProvider { account, is_admitted: true } => {
+            Self::SetDataProvider {
+                account,
+                is_admitted: true,
+            } => {
                 say!("[Admit|Admitted] {account} as a data provider", account)
             }
             Self::SetDataProvider { account, .. } => {
-                say!("[Remove|Removed] {account} from the data providers", account)
+                say!(
+                    "[Remove|Removed] {account} from the data providers",
+                    account
+                )
             }
             Self::Leave => say!("[Leave|Left] the consortium"),
         }
@@ -111,7 +141,12 @@ impl Action for Act {
     fn since(&self) -> u16 {
         let is_new = |role: &Role| matches!(role, Role::Holder | Role::Community);
         match self {
-            Self::Sponsor { .. } | Self::Leave | Self::Delegate { right: Right::Rates, .. } => 4,
+            Self::Sponsor { .. }
+            | Self::Leave
+            | Self::Delegate {
+                right: Right::Rates,
+                ..
+            } => 4,
             Self::SetDataProvider { .. } => 4,
             Self::Admit { roles, .. } if roles.iter().any(is_new) => 3,
             _ => 2,
@@ -119,11 +154,20 @@ impl Action for Act {
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Admit { .. } | Self::SetStatus { .. } | Self::SetDataProvider { .. })
-            .then_some(Electorate::Seats)
+        matches!(
+            self,
+            Self::Admit { .. } | Self::SetStatus { .. } | Self::SetDataProvider { .. }
+        )
+        .then_some(Electorate::Seats)
     }
 
     fn is_protective(&self) -> bool {
-        matches!(self, Self::SetStatus { status: Status::Suspended, .. })
+        matches!(
+            self,
+            Self::SetStatus {
+                status: Status::Suspended,
+                ..
+            }
+        )
     }
 }

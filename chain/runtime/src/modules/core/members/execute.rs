@@ -6,17 +6,23 @@ use super::action::{Event, NAME};
 use super::error::Error;
 use super::parameters::SPONSOR_QUOTA;
 use super::state::{
-    GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role,
-    SPONSORED, STAFF, Staff, Status,
+    GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER,
+    Right, Role, SPONSORED, STAFF, Staff, Status,
 };
 use crate::modules::prelude::*;
 
 pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
-    context.get(&MEMBERS, account).ok_or(Error::NotMember.into())
+    context
+        .get(&MEMBERS, account)
+        .ok_or(Error::NotMember.into())
 }
 
 /// Returns a member if it is active and has the role.
-pub(crate) fn active(context: &Context<'_, '_>, account: &AccountId, role: Role) -> Outcome<Member> {
+pub(crate) fn active(
+    context: &Context<'_, '_>,
+    account: &AccountId,
+    role: Role,
+) -> Outcome<Member> {
     member(context, account).and_then(|member| member.check(role).map(|()| member))
 }
 
@@ -27,14 +33,25 @@ pub(crate) fn active_sender(context: &Context<'_, '_>) -> Outcome<Member> {
 }
 
 /// Returns a merchant of any status, if the sender is that merchant or its staff with `right`.
-pub(crate) fn authorize(context: &Context<'_, '_>, merchant: &AccountId, right: Right) -> Outcome<Member> {
+pub(crate) fn authorize(
+    context: &Context<'_, '_>,
+    merchant: &AccountId,
+    right: Right,
+) -> Outcome<Member> {
     let member = member(context, merchant)?;
     let sender = context.sender;
-    let may = sender == *merchant || member.staff(context, &sender).is_some_and(|staff| staff.right == right);
+    let may = sender == *merchant
+        || member
+            .staff(context, &sender)
+            .is_some_and(|staff| staff.right == right);
     if may && sender != *merchant && context.protocol() >= 4 {
         member.check_not_suspended()?;
     }
-    if may { Ok(member) } else { Err(Error::NoRight.into()) }
+    if may {
+        Ok(member)
+    } else {
+        Err(Error::NoRight.into())
+    }
 }
 
 /// Counts `units` against the sender's daily limit, unless the sender is the merchant itself.
@@ -42,7 +59,14 @@ pub(crate) fn spend(context: &mut Context<'_, '_>, merchant: &AccountId, units: 
     if context.sender == *merchant || units == 0 {
         return Ok(());
     }
-    call(context, MEMBERS_MODULE, &Request::Spend { merchant: *merchant, units })
+    call(
+        context,
+        MEMBERS_MODULE,
+        &Request::Spend {
+            merchant: *merchant,
+            units,
+        },
+    )
 }
 
 /// Refills an account's allowance. The caller must bound how often that happens.
@@ -59,8 +83,9 @@ pub(super) enum Request {
 
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     context.check_account(account)?;
-    let (count, had) =
-        context.get(&GRANTS, account).unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));
+    let (count, had) = context
+        .get(&GRANTS, account)
+        .unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));
     context.put(&GRANTS, account, &(count.saturating_add(1), had));
     Ok(context.set_permit(account, true)?)
 }
@@ -103,13 +128,17 @@ pub(crate) enum Migration {
 pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome {
     let from = match step {
         Migration::Members { from } => from,
-        Migration::Staff(account) => return update_staff_permits(context, &member(context, &account)?),
+        Migration::Staff(account) => {
+            return update_staff_permits(context, &member(context, &account)?);
+        }
     };
     let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
     if page.len() == PAGE {
         context.schedule_system(
             context.time,
-            encode(&Migration::Members { from: from.saturating_add(PAGE as u32) }),
+            encode(&Migration::Members {
+                from: from.saturating_add(PAGE as u32),
+            }),
         );
     }
     page.into_iter().try_for_each(|(_, account)| {
@@ -128,7 +157,13 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
     require(context, units > 0, AMOUNT_RULE)?;
     let granted = context.grant_allowance(account, units.into())?;
     let (mut day, mut used) = context.get(&SPONSORED, &sponsor).unwrap_or_default();
-    if !count_today(&mut day, &mut used, context.time.0, granted, context.parameter(&SPONSOR_QUOTA)) {
+    if !count_today(
+        &mut day,
+        &mut used,
+        context.time.0,
+        granted,
+        context.parameter(&SPONSOR_QUOTA),
+    ) {
         return Err(Error::SponsorQuota.into());
     }
     context.put(&SPONSORED, &sponsor, &(day, used));
@@ -141,7 +176,10 @@ fn has_idle_staff(context: &Context<'_, '_>, member: &Member) -> bool {
 
 /// Takes the permits of a suspended member's staff, and returns them when the suspension ends.
 fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
-    let change = match (member.status == Status::Suspended, has_idle_staff(context, member)) {
+    let change = match (
+        member.status == Status::Suspended,
+        has_idle_staff(context, member),
+    ) {
         (true, false) => {
             context.put(&IDLE_STAFF, &member.account, &true);
             release_permit
@@ -178,13 +216,20 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
     member.roles.dedup();
     require(context, !member.roles.is_empty(), "a member needs a role")?;
     let known = context.get(&MEMBERS, &member.account);
-    if known.as_ref().is_none_or(|known| known.status == Status::Revoked) {
+    if known
+        .as_ref()
+        .is_none_or(|known| known.status == Status::Revoked)
+    {
         grant_permit(context, &member.account)?;
     }
     if let Some(known) = known {
         member.id = known.id;
     } else {
-        member.id = context.get(&LAST_ID, &()).unwrap_or(0).checked_add(1).ok_or(Code::Overflow)?;
+        member.id = context
+            .get(&LAST_ID, &())
+            .unwrap_or(0)
+            .checked_add(1)
+            .ok_or(Code::Overflow)?;
         context.put(&LAST_ID, &(), &member.id);
         context.put(&ROSTER, &Position(member.id.into()), &member.account);
     }
@@ -194,10 +239,14 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
 /// Returns the suspended and revoked members among the first 4,096, which one transaction can read.
 pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
     let count = context.get(&LAST_ID, &()).unwrap_or(0).min(4096);
-    let accounts =
-        context.scan(&ROSTER, 0..=count.into(), count as usize).into_iter().map(|(_, account)| account);
+    let accounts = context
+        .scan(&ROSTER, 0..=count.into(), count as usize)
+        .into_iter()
+        .map(|(_, account)| account);
     accounts
-        .filter(|account| member(context, account).is_ok_and(|member| member.status != Status::Active))
+        .filter(|account| {
+            member(context, account).is_ok_and(|member| member.status != Status::Active)
+        })
         .collect()
 }
 
@@ -227,38 +276,80 @@ pub(super) fn delegate(
     daily_limit: u64,
 ) -> Outcome {
     let merchant = active(context, &context.sender, Role::Merchant)?;
-    require(context, account != merchant.account, "a merchant cannot be its own staff")?;
+    require(
+        context,
+        account != merchant.account,
+        "a merchant cannot be its own staff",
+    )?;
     let known = merchant.staff(context, &account);
     if known.is_none() {
-        let count = context.scan(&STAFF, positions(merchant.id, 0), MAX_STAFF).len();
-        require(context, count < MAX_STAFF, "a merchant has at most 256 staff keys; remove one first")?;
+        let count = context
+            .scan(&STAFF, positions(merchant.id, 0), MAX_STAFF)
+            .len();
+        require(
+            context,
+            count < MAX_STAFF,
+            "a merchant has at most 256 staff keys; remove one first",
+        )?;
         grant_permit(context, &account)?;
     }
-    let (day, used) =
-        known.filter(|known| known.right == right).map_or((0, 0), |known| (known.day, known.used));
+    let (day, used) = known
+        .filter(|known| known.right == right)
+        .map_or((0, 0), |known| (known.day, known.used));
     context.put(
         &STAFF,
         &merchant.staff_position(&account),
-        &Staff { account, right, daily_limit, day, used },
+        &Staff {
+            account,
+            right,
+            daily_limit,
+            day,
+            used,
+        },
     );
-    emit(context, NAME, &Event::Staff { merchant: merchant.account, account, right: Some(right) });
+    emit(
+        context,
+        NAME,
+        &Event::Staff {
+            merchant: merchant.account,
+            account,
+            right: Some(right),
+        },
+    );
     Ok(())
 }
 
-pub(super) fn dismiss(context: &mut Context<'_, '_>, merchant: &Member, account: AccountId) -> Outcome {
+pub(super) fn dismiss(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    account: AccountId,
+) -> Outcome {
     require(
         context,
         merchant.staff(context, &account).is_some(),
         "this account is not on the merchant's staff",
     )?;
     context.delete(&STAFF, &merchant.staff_position(&account));
-    emit(context, NAME, &Event::Staff { merchant: merchant.account, account, right: None });
-    if has_idle_staff(context, merchant) { Ok(()) } else { release_permit(context, &account) }
+    emit(
+        context,
+        NAME,
+        &Event::Staff {
+            merchant: merchant.account,
+            account,
+            right: None,
+        },
+    );
+    if has_idle_staff(context, merchant) {
+        Ok(())
+    } else {
+        release_permit(context, &account)
+    }
 }
 
 /// Whether an account is a suspended member's, even if the council has replaced its key. False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
-    context.protocol() >= 4 && member(context, account).is_ok_and(|member| member.status == Status::Suspended)
+    context.protocol() >= 4
+        && member(context, account).is_ok_and(|member| member.status == Status::Suspended)
 }
 
 /// Whether payments that an account has arranged must stop, because its key or its membership is suspended.

@@ -47,13 +47,35 @@ impl Module for Members {
             {
                 Err(Code::NotCouncil.into())
             }
-            Act::Admit { account, name, roles, deposit } => {
-                admit(context, Member { account, id: 0, name, roles, status: Status::Active, deposit })
+            Act::Admit {
+                account,
+                name,
+                roles,
+                deposit,
+            } => admit(
+                context,
+                Member {
+                    account,
+                    id: 0,
+                    name,
+                    roles,
+                    status: Status::Active,
+                    deposit,
+                },
+            ),
+            Act::SetStatus { account, status } => {
+                set_status(context, member(context, &account)?, status)
             }
-            Act::SetStatus { account, status } => set_status(context, member(context, &account)?, status),
-            Act::Delegate { account, right, daily_limit } => delegate(context, account, right, daily_limit),
+            Act::Delegate {
+                account,
+                right,
+                daily_limit,
+            } => delegate(context, account, right, daily_limit),
             Act::Sponsor { account, units } => execute::sponsor(context, &account, units),
-            Act::SetDataProvider { account, is_admitted } => {
+            Act::SetDataProvider {
+                account,
+                is_admitted,
+            } => {
                 let at = Position(member(context, &account)?.id.into());
                 if is_admitted {
                     context.put(&DATA_PROVIDERS, &at, &account)
@@ -67,7 +89,9 @@ impl Module for Members {
                 member.check_not_suspended()?;
                 set_status(context, member, Status::Revoked)
             }
-            Act::Dismiss { account } => dismiss(context, &member(context, &context.sender)?, account),
+            Act::Dismiss { account } => {
+                dismiss(context, &member(context, &context.sender)?, account)
+            }
         }
     }
 
@@ -84,8 +108,16 @@ impl Module for Members {
             }
         };
         let merchant = member(context, &merchant)?;
-        let mut staff = merchant.staff(context, &context.sender).ok_or(Error::NoRight)?;
-        if !count_today(&mut staff.day, &mut staff.used, context.time.0, units, staff.daily_limit) {
+        let mut staff = merchant
+            .staff(context, &context.sender)
+            .ok_or(Error::NoRight)?;
+        if !count_today(
+            &mut staff.day,
+            &mut staff.used,
+            context.time.0,
+            units,
+            staff.daily_limit,
+        ) {
             return Err(Error::DailyLimit.into());
         }
         context.put(&STAFF, &merchant.staff_position(&staff.account), &staff);

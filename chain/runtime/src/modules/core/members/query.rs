@@ -58,19 +58,42 @@ pub struct Offices {
 pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateError> {
     const MAX_SEARCHED: usize = 20_000;
     let member = state.get(&MEMBERS, account)?;
-    let has_key =
-        |council: wmall_ledger::Account| council.keys().0.iter().any(|key| AccountId::of(key) == *account);
-    let governs = member.as_ref().is_some_and(|member| member.check(Role::Arbiter).is_ok())
-        || state.account(&council())?.is_some_and(has_key) && state.get(&HANDED_OVER, &())?.is_none();
+    let has_key = |council: wmall_ledger::Account| {
+        council
+            .keys()
+            .0
+            .iter()
+            .any(|key| AccountId::of(key) == *account)
+    };
+    let governs = member
+        .as_ref()
+        .is_some_and(|member| member.check(Role::Arbiter).is_ok())
+        || state.account(&council())?.is_some_and(has_key)
+            && state.get(&HANDED_OVER, &())?.is_none();
     // Each post on a staff is one grant, and so is a membership.
-    let grants = state.get(&GRANTS, account)?.map_or(0, |(count, _)| count as usize);
-    let posts = grants.saturating_sub(member.is_some_and(|member| member.status != Status::Revoked).into());
+    let grants = state
+        .get(&GRANTS, account)?
+        .map_or(0, |(count, _)| count as usize);
+    let posts = grants.saturating_sub(
+        member
+            .is_some_and(|member| member.status != Status::Revoked)
+            .into(),
+    );
     let mut merchants = Vec::new();
-    for (Position(id), merchant) in
-        state.scan(&ROSTER, 0..=u32::MAX.into(), if posts > 0 { MAX_SEARCHED } else { 0 })?
-    {
-        let staff = state.get(&STAFF, &position(id as u32, u128::from_be_bytes(account.prefix())))?;
-        merchants.extend(staff.filter(|staff| staff.account == *account).map(|_| merchant));
+    for (Position(id), merchant) in state.scan(
+        &ROSTER,
+        0..=u32::MAX.into(),
+        if posts > 0 { MAX_SEARCHED } else { 0 },
+    )? {
+        let staff = state.get(
+            &STAFF,
+            &position(id as u32, u128::from_be_bytes(account.prefix())),
+        )?;
+        merchants.extend(
+            staff
+                .filter(|staff| staff.account == *account)
+                .map(|_| merchant),
+        );
         if merchants.len() == posts {
             break;
         }
@@ -95,23 +118,41 @@ impl ModuleQuery for Query {
             Self::Member(account) => Response::Member(state.get(&MEMBERS, &account)?),
             Self::Members { from } => {
                 let accounts = page(state, &ROSTER, from.into()..=u32::MAX.into(), PAGE)?;
-                let members = accounts.iter().filter_map(|account| state.get(&MEMBERS, account).transpose());
+                let members = accounts
+                    .iter()
+                    .filter_map(|account| state.get(&MEMBERS, account).transpose());
                 Response::Members(members.collect::<Result<_, _>>()?)
             }
             Self::Allowance(account) => {
-                let is_needed = state.value(&RESTRICTED)? != 0 && state.get(&PERMITS, &account)?.is_none();
-                let left = if state.protocol()?.0 >= 4 { state.allowance(&account)? } else { 0 };
+                let is_needed =
+                    state.value(&RESTRICTED)? != 0 && state.get(&PERMITS, &account)?.is_none();
+                let left = if state.protocol()?.0 >= 4 {
+                    state.allowance(&account)?
+                } else {
+                    0
+                };
                 Response::Allowance(is_needed.then_some(left))
             }
-            Self::Signs { account, author, key } => {
+            Self::Signs {
+                account,
+                author,
+                key,
+            } => {
                 let has_key = state
                     .account(&author)?
-                    .map_or(AccountId::of(&key) == author, |known| known.keys().0.contains(&key));
+                    .map_or(AccountId::of(&key) == author, |known| {
+                        known.keys().0.contains(&key)
+                    });
                 let post = state
                     .get(&MEMBERS, &account)?
                     .map(|member| state.get(&STAFF, &member.staff_position(&author)));
-                let is_staff = post.transpose()?.flatten().is_some_and(|staff| staff.account == author);
-                let frozen = state.get(&wmall_ledger::SUSPENDED, &())?.unwrap_or_default();
+                let is_staff = post
+                    .transpose()?
+                    .flatten()
+                    .is_some_and(|staff| staff.account == author);
+                let frozen = state
+                    .get(&wmall_ledger::SUSPENDED, &())?
+                    .unwrap_or_default();
                 let is_frozen = frozen.contains(&account) || frozen.contains(&author);
                 Response::Signs(has_key && !is_frozen && (author == account || is_staff))
             }

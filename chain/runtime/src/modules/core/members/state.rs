@@ -13,7 +13,8 @@ pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "member
 /// The members' accounts, by id.
 pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
 /// The accounts of the data providers, by member id. It is not a [`Role`], which clients of 0.2.0 could not decode.
-pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "data-providers");
+pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
+    Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
 pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
 /// The day of each sponsor's last grant, and its total on that day.
@@ -103,7 +104,11 @@ impl Member {
 
     /// Fails if the member is suspended.
     pub(crate) fn check_not_suspended(&self) -> Outcome {
-        if self.status == Status::Suspended { Err(Error::MemberNotActive.into()) } else { Ok(()) }
+        if self.status == Status::Suspended {
+            Err(Error::MemberNotActive.into())
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn staff_position(&self, account: &AccountId) -> Position {
@@ -111,7 +116,9 @@ impl Member {
     }
 
     pub(super) fn staff(&self, context: &Context<'_, '_>, account: &AccountId) -> Option<Staff> {
-        context.get(&STAFF, &self.staff_position(account)).filter(|staff| staff.account == *account)
+        context
+            .get(&STAFF, &self.staff_position(account))
+            .filter(|staff| staff.account == *account)
     }
 }
 

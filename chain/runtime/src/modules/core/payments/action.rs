@@ -70,7 +70,9 @@ impl Act {
     /// Returns the action's memo and reference, if it can have them.
     pub fn note(&self) -> Option<&Note> {
         match self {
-            Self::Transfer { note, .. } | Self::Issue { note, .. } | Self::Hold { note, .. } => Some(note),
+            Self::Transfer { note, .. } | Self::Issue { note, .. } | Self::Hold { note, .. } => {
+                Some(note)
+            }
             Self::Capture { .. } | Self::Void { .. } => None,
         }
     }
@@ -102,17 +104,39 @@ pub(crate) enum Event {
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         let sentence = match self {
-            Self::Transfer { asset, to, units, .. } => {
-                say!("[Send|Sent] {amount} to {to}", amount = amount(asset, units), to)
+            Self::Transfer {
+                asset, to, units, ..
+            } => {
+                say!(
+                    "[Send|Sent] {amount} to {to}",
+                    amount = amount(asset, units),
+                    to
+                )
             }
-            Self::Issue { asset, to, units, .. } => {
-                say!("[Issue|Issued] {amount} to {to}", amount = amount(asset, units), to)
+            Self::Issue {
+                asset, to, units, ..
+            } => {
+                say!(
+                    "[Issue|Issued] {amount} to {to}",
+                    amount = amount(asset, units),
+                    to
+                )
             }
-            Self::Hold { asset, to, units, .. } => {
-                say!("[Reserve|Reserved] {amount} for {to}", amount = amount(asset, units), to)
+            Self::Hold {
+                asset, to, units, ..
+            } => {
+                say!(
+                    "[Reserve|Reserved] {amount} for {to}",
+                    amount = amount(asset, units),
+                    to
+                )
             }
             Self::Capture { hold, units } => {
-                say!("[Capture|Captured] {units} units of hold {hold}", units, hold)
+                say!(
+                    "[Capture|Captured] {units} units of hold {hold}",
+                    units,
+                    hold
+                )
             }
             Self::Void { hold } => say!("[Void|Voided] hold {hold}", hold),
         };
@@ -129,7 +153,11 @@ impl Action for Act {
 
     fn outgoing(&self, of: AssetId) -> u64 {
         match *self {
-            Self::Transfer { asset, units, .. } | Self::Hold { asset, units, .. } if asset == of => units,
+            Self::Transfer { asset, units, .. } | Self::Hold { asset, units, .. }
+                if asset == of =>
+            {
+                units
+            }
             _ => 0,
         }
     }
@@ -142,6 +170,8 @@ impl Action for Act {
 impl Referenced {
     /// Returns the first use if `receipt` belongs to a retry that had no effect.
     pub fn repeated_by(receipt: &Receipt) -> Option<Self> {
-        events_in(PAYMENTS_MODULE, receipt).last().map(|Event::Repeated(first)| first)
+        events_in(PAYMENTS_MODULE, receipt)
+            .last()
+            .map(|Event::Repeated(first)| first)
     }
 }

@@ -19,17 +19,29 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         | Act::Issue { units: 0, .. }
         | Act::Hold { units: 0, .. }
         | Act::Capture { units: 0, .. } => {
-            return Err(context.reject(Code::OutOfBounds, "the amount must be at least 1 unit").into());
+            return Err(context
+                .reject(Code::OutOfBounds, "the amount must be at least 1 unit")
+                .into());
         }
-        Act::Transfer { asset, to, units, .. } => {
+        Act::Transfer {
+            asset, to, units, ..
+        } => {
             context.transfer((&sender, &to), asset, units)?;
             move_cover(context, asset, sender, Some(to), units)?;
         }
-        Act::Issue { asset, to, units, .. } => {
+        Act::Issue {
+            asset, to, units, ..
+        } => {
             check_issuer(asset, context)?;
             context.issue(&to, asset, units)?;
         }
-        Act::Hold { asset, to, units, duration_ms, .. } => {
+        Act::Hold {
+            asset,
+            to,
+            units,
+            duration_ms,
+            ..
+        } => {
             let days = context.parameter(&MAX_HOLD_DAYS);
             if !(1..=days.saturating_mul(DAY_MS)).contains(&duration_ms) {
                 let reason = format!("a hold must last between 1 ms and {days} days");
@@ -46,7 +58,9 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
             })?));
         }
         // Only a key from the council can act for a suspended member. It takes back what a thief has reserved.
-        Act::Void { hold } if is_suspended(context, &sender) && context.hold(hold)?.payer == sender => {
+        Act::Void { hold }
+            if is_suspended(context, &sender) && context.hold(hold)?.payer == sender =>
+        {
             void(context, hold)?
         }
         Act::Capture { hold, .. }
@@ -59,9 +73,23 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         }
         Act::Capture { hold, units } if context.protocol() < 4 => context.capture(hold, units)?,
         Act::Capture { hold, units } => {
-            let HoldTerms { payer, asset, units: held, until_ms, .. } = context.hold(hold)?;
+            let HoldTerms {
+                payer,
+                asset,
+                units: held,
+                until_ms,
+                ..
+            } = context.hold(hold)?;
             context.capture(hold, units)?;
-            end_escrow(context, asset, payer, Escrow { units: held, until_ms })?;
+            end_escrow(
+                context,
+                asset,
+                payer,
+                Escrow {
+                    units: held,
+                    until_ms,
+                },
+            )?;
             move_cover(context, asset, payer, Some(sender), units)?;
         }
         Act::Void { hold } => void(context, hold)?,
@@ -71,7 +99,13 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
 
 fn void(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
     if context.protocol() >= 4 {
-        let HoldTerms { payer, asset, units, until_ms, .. } = context.hold(hold)?;
+        let HoldTerms {
+            payer,
+            asset,
+            units,
+            until_ms,
+            ..
+        } = context.hold(hold)?;
         end_escrow(context, asset, payer, Escrow { units, until_ms })?;
     }
     Ok(context.void(hold)?)
@@ -90,7 +124,12 @@ pub(super) fn use_reference(
         Some(_) => return Err(Error::ReferenceUsed.into()),
         None => {
             let hold = first_use(context)?;
-            let first = Referenced { content, transaction: context.id, height: context.sequence.0, hold };
+            let first = Referenced {
+                content,
+                transaction: context.id,
+                height: context.sequence.0,
+                hold,
+            };
             context.put(&REFERENCES, &key, &first);
         }
     }
@@ -109,7 +148,9 @@ pub(crate) fn once(
         return action(context);
     }
     require(context, is_text(reference, MAX_REFERENCE), REFERENCE_RULE)?;
-    let is_new = context.get(&REFERENCES, &(context.sender, reference.into())).is_none();
+    let is_new = context
+        .get(&REFERENCES, &(context.sender, reference.into()))
+        .is_none();
     call(context, PAYMENTS_MODULE, &(reference, content_of(content)))?;
     if is_new { action(context) } else { Ok(()) }
 }

@@ -61,7 +61,9 @@ impl Module for Payments {
         if reference.is_empty() {
             return apply(&act, context).map(drop);
         }
-        use_reference(context, reference, act.content(), |context| apply(&act, context))
+        use_reference(context, reference, act.content(), |context| {
+            apply(&act, context)
+        })
     }
 
     /// Uses a reference of the sender for any other module; see [`once`].
@@ -78,7 +80,11 @@ impl Module for Payments {
             *sum = sum.saturating_add(terms.units);
         }
         for (asset, sum) in sums {
-            if state.holding(&held(), asset)?.map_or(0, |holding| holding.balance) < sum {
+            if state
+                .holding(&held(), asset)?
+                .map_or(0, |holding| holding.balance)
+                < sum
+            {
                 return Ok(Some(format!("the holds of asset {asset} are not covered")));
             }
         }
@@ -91,12 +97,19 @@ impl Module for Payments {
 
     fn describe_event(event: Event) -> Option<Message> {
         let Event::Repeated(_) = event;
-        Some(message!("The reference was used before, so nothing changed"))
+        Some(message!(
+            "The reference was used before, so nothing changed"
+        ))
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
-        let Some(at) = HOLDS.position_of(key) else { return Ok(Vec::new()) };
-        let parties = |Hold { terms, .. }| [terms.payer, terms.payee].map(Audience::Account).to_vec();
-        Ok(state.get(&HOLDS, &at)?.map_or(vec![Audience::Everyone], parties))
+        let Some(at) = HOLDS.position_of(key) else {
+            return Ok(Vec::new());
+        };
+        let parties =
+            |Hold { terms, .. }| [terms.payer, terms.payee].map(Audience::Account).to_vec();
+        Ok(state
+            .get(&HOLDS, &at)?
+            .map_or(vec![Audience::Everyone], parties))
     }
 }

@@ -24,7 +24,10 @@ pub struct OpenHold {
 #[schemars(rename = "PaymentsQuery")]
 pub(crate) enum Query {
     /// The first use of a sender's reference.
-    Reference { sender: AccountId, reference: String },
+    Reference {
+        sender: AccountId,
+        reference: String,
+    },
     /// Up to 1,000 open holds, starting at an id.
     Holds {
         #[serde(with = "Decimal")]
@@ -44,7 +47,10 @@ pub(crate) enum Query {
 pub(crate) enum Response {
     Reference(Option<Referenced>),
     Holds(Vec<OpenHold>),
-    HoldsOf { holds: Vec<OpenHold>, next: Option<u64> },
+    HoldsOf {
+        holds: Vec<OpenHold>,
+        next: Option<u64>,
+    },
 }
 
 impl ModuleQuery for Query {
@@ -52,9 +58,10 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::HoldsOf { account: sender, .. } | Self::Reference { sender, .. } => {
-                Audience::Account(sender)
+            Self::HoldsOf {
+                account: sender, ..
             }
+            | Self::Reference { sender, .. } => Audience::Account(sender),
             Self::Holds { .. } => Audience::Auditors,
         }
     }
@@ -67,7 +74,10 @@ impl ModuleQuery for Query {
             Self::Holds { from } => Response::Holds(holds(state, from)?),
             Self::HoldsOf { account, from } => {
                 let mut holds = holds(state, from)?;
-                let next = holds.last().filter(|_| holds.len() == PAGE).map(|last| last.id.saturating_add(1));
+                let next = holds
+                    .last()
+                    .filter(|_| holds.len() == PAGE)
+                    .map(|last| last.id.saturating_add(1));
                 holds.retain(|hold| [hold.terms.payer, hold.terms.payee].contains(&account));
                 Response::HoldsOf { holds, next }
             }
@@ -76,6 +86,13 @@ impl ModuleQuery for Query {
 }
 
 fn holds(state: Reader<'_>, from: u64) -> Read<Vec<OpenHold>> {
-    let open = |(id, hold): (Position, Hold)| OpenHold { id: id.0 as u64, terms: hold.terms };
-    Ok(state.scan(&HOLDS, from.into()..=u64::MAX.into(), PAGE)?.into_iter().map(open).collect())
+    let open = |(id, hold): (Position, Hold)| OpenHold {
+        id: id.0 as u64,
+        terms: hold.terms,
+    };
+    Ok(state
+        .scan(&HOLDS, from.into()..=u64::MAX.into(), PAGE)?
+        .into_iter()
+        .map(open)
+        .collect())
 }

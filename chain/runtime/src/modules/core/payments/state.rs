@@ -7,8 +7,10 @@ pub const MAX_MEMO: usize = 256;
 /// Maximum length of a reference in bytes.
 pub const MAX_REFERENCE: usize = 128;
 /// The references that have been used, by sender and text.
-pub const REFERENCES: Table<(AccountId, String), Referenced> = Table::new(PAYMENTS_MODULE, "references");
-pub(crate) const REFERENCE_RULE: &str = "a reference has 1 to 128 bytes, without control characters";
+pub const REFERENCES: Table<(AccountId, String), Referenced> =
+    Table::new(PAYMENTS_MODULE, "references");
+pub(crate) const REFERENCE_RULE: &str =
+    "a reference has 1 to 128 bytes, without control characters";
 
 /// The first use of a reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]

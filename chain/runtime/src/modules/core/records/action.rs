@@ -45,7 +45,11 @@ pub(crate) struct Recorded {
 
 impl Action for Record {
     fn describe(&self, _: Option<&Receipt>) -> Description {
-        say!("[Publish|Published] {size} bytes under {topic}", size = self.data.len(), topic = &self.topic)
+        say!(
+            "[Publish|Published] {size} bytes under {topic}",
+            size = self.data.len(),
+            topic = &self.topic
+        )
     }
 
     fn needs_permit(&self) -> bool {

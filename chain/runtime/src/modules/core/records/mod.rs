@@ -23,14 +23,25 @@ impl Module for Records {
 
     fn run(Record { topic, data }: Record, context: &mut Context<'_, '_>) -> Outcome {
         if !(1..=MAX_TOPIC).contains(&topic.len()) {
-            let reason = format!("the topic has {} bytes, but must have 1 to {MAX_TOPIC}", topic.len());
+            let reason = format!(
+                "the topic has {} bytes, but must have 1 to {MAX_TOPIC}",
+                topic.len()
+            );
             return Err(context.reject(Code::OutOfBounds, reason).into());
         }
         if data.len() > MAX_DATA {
-            let reason = format!("the record has {} bytes, but the limit is {MAX_DATA}", data.len());
+            let reason = format!(
+                "the record has {} bytes, but the limit is {MAX_DATA}",
+                data.len()
+            );
             return Err(context.reject(Code::OutOfBounds, reason).into());
         }
-        context.emit(topic, encode(&Recorded { transaction: context.id }));
+        context.emit(
+            topic,
+            encode(&Recorded {
+                transaction: context.id,
+            }),
+        );
         Ok(())
     }
 }

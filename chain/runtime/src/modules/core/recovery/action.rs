@@ -42,12 +42,19 @@ impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
             Self::Rotate { key, .. } => {
-                say!("[Replace|Replaced] the account's key with {key}", key = Part::keys(&[*key]))
+                say!(
+                    "[Replace|Replaced] the account's key with {key}",
+                    key = Part::keys(&[*key])
+                )
             }
             Self::SetGuardians(guardians) if guardians.accounts.is_empty() => {
                 say!("[Remove|Removed] the guardians")
             }
-            Self::SetGuardians(Guardians { accounts, threshold, delay_s }) => say!(
+            Self::SetGuardians(Guardians {
+                accounts,
+                threshold,
+                delay_s,
+            }) => say!(
                 "Let {threshold} of {guardians} replace the account's key after {delay_s} seconds",
                 threshold,
                 guardians = Part::list(accounts),
@@ -71,7 +78,11 @@ impl Action for Act {
     }
 
     fn outgoing(&self, _: AssetId) -> u64 {
-        if matches!(self, Self::Rotate { .. }) { u64::MAX } else { 0 }
+        if matches!(self, Self::Rotate { .. }) {
+            u64::MAX
+        } else {
+            0
+        }
     }
 
     fn is_exit(&self) -> bool {

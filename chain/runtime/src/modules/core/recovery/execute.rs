@@ -20,10 +20,18 @@ fn load(context: &Context<'_, '_>, account: &AccountId) -> Protection {
 
 /// Stores a protection, and keeps one timer for each request that has a time.
 fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protection) {
-    for at_ms in load(context, account).requests.iter().filter_map(|request| request.due_ms) {
+    for at_ms in load(context, account)
+        .requests
+        .iter()
+        .filter_map(|request| request.due_ms)
+    {
         context.cancel_named(Priority::User, Time(at_ms), account);
     }
-    for at_ms in protection.requests.iter().filter_map(|request| request.due_ms) {
+    for at_ms in protection
+        .requests
+        .iter()
+        .filter_map(|request| request.due_ms)
+    {
         context.schedule_named(Priority::User, Time(at_ms), account, encode(account));
     }
     if protection.guardians.accounts.is_empty() && protection.requests.is_empty() {
@@ -41,15 +49,25 @@ pub(super) fn clear(context: &mut Context<'_, '_>, account: &AccountId) -> usize
     count
 }
 
-pub(super) fn replace(context: &mut Context<'_, '_>, key: PublicKey, notice: &KeyReplaced) -> Outcome {
-    context.replace_key(&notice.account, key).map_err(|_| Code::BadKeys)?;
+pub(super) fn replace(
+    context: &mut Context<'_, '_>,
+    key: PublicKey,
+    notice: &KeyReplaced,
+) -> Outcome {
+    context
+        .replace_key(&notice.account, key)
+        .map_err(|_| Code::BadKeys)?;
     clear(context, &notice.account);
     notice.announce(context)
 }
 
 pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians) -> Outcome {
     let owner = context.sender;
-    let Guardians { accounts, threshold, delay_s } = &guardians;
+    let Guardians {
+        accounts,
+        threshold,
+        delay_s,
+    } = &guardians;
     let are_others = BTreeSet::from_iter(accounts).len() == accounts.len()
         && !accounts.contains(&owner)
         && !accounts.contains(&council());
@@ -69,14 +87,28 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         context.check_account(guardian)?;
         context.appoint(*guardian);
     }
-    save(context, &owner, &Protection { guardians, requests: Vec::new() });
+    save(
+        context,
+        &owner,
+        &Protection {
+            guardians,
+            requests: Vec::new(),
+        },
+    );
     Ok(())
 }
 
-pub(super) fn request(context: &mut Context<'_, '_>, account: &AccountId, key: PublicKey) -> Outcome {
+pub(super) fn request(
+    context: &mut Context<'_, '_>,
+    account: &AccountId,
+    key: PublicKey,
+) -> Outcome {
     let by = context.sender;
     let mut protection = load(context, account);
-    let Protection { guardians, requests } = &mut protection;
+    let Protection {
+        guardians,
+        requests,
+    } = &mut protection;
     if by == council() {
         require(
             context,
@@ -86,16 +118,32 @@ pub(super) fn request(context: &mut Context<'_, '_>, account: &AccountId, key: P
     } else if !guardians.accounts.contains(&by) || context.is_suspended(account) {
         return Err(Error::NotGuardian.into());
     }
-    if requests.iter().any(|known| known.by == by && known.key == key) {
+    if requests
+        .iter()
+        .any(|known| known.by == by && known.key == key)
+    {
         return Ok(());
     }
     requests.retain(|known| known.by != by);
-    requests.push(KeyRequest { by, key, due_ms: (by == council()).then(|| after(context, &DELAY)) });
+    requests.push(KeyRequest {
+        by,
+        key,
+        due_ms: (by == council()).then(|| after(context, &DELAY)),
+    });
     // A guardian that changes its mind can take a key below the threshold again.
-    let keys = Vec::from_iter(requests.iter().filter(|known| known.by != council()).map(|known| known.key));
-    let due_ms = context.time.plus(u64::from(guardians.delay_s).saturating_mul(1000)).0;
+    let keys = Vec::from_iter(
+        requests
+            .iter()
+            .filter(|known| known.by != council())
+            .map(|known| known.key),
+    );
+    let due_ms = context
+        .time
+        .plus(u64::from(guardians.delay_s).saturating_mul(1000))
+        .0;
     for known in requests.iter_mut().filter(|known| known.by != council()) {
-        let is_agreed = keys.iter().filter(|key| **key == known.key).count() >= guardians.threshold.into();
+        let is_agreed =
+            keys.iter().filter(|key| **key == known.key).count() >= guardians.threshold.into();
         known.due_ms = is_agreed.then(|| known.due_ms.unwrap_or(due_ms));
     }
     save(context, account, &protection);
@@ -108,7 +156,9 @@ pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outco
     // Whoever stole a suspended member's key may have chosen its guardians.
     if context.is_suspended(&account) {
         protection.guardians = Guardians::default();
-        protection.requests.retain(|request| request.by == council());
+        protection
+            .requests
+            .retain(|request| request.by == council());
         save(context, &account, &protection);
     }
     let due = protection
@@ -116,7 +166,15 @@ pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outco
         .iter()
         .find(|request| request.due_ms.is_some_and(|at_ms| at_ms <= context.time.0));
     due.map_or(Ok(()), |request| {
-        replace(context, request.key, &KeyReplaced { account, reader_key: None, address_key: None })
+        replace(
+            context,
+            request.key,
+            &KeyReplaced {
+                account,
+                reader_key: None,
+                address_key: None,
+            },
+        )
     })
 }
 
@@ -125,8 +183,12 @@ fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
     let at = Position(members::member(context, account)?.id.into());
     Ok(*account != council()
         && (context.get(&DEPOSITS, &at).is_some()
-            || context.get(&GATEWAYS, &at).is_some_and(|gateway| gateway.today > 0)
-            || context.get(&LOCKED, account).is_some_and(|lock| lock.locked > 0 || lock.unlock_ms > 0)))
+            || context
+                .get(&GATEWAYS, &at)
+                .is_some_and(|gateway| gateway.today > 0)
+            || context
+                .get(&LOCKED, account)
+                .is_some_and(|lock| lock.locked > 0 || lock.unlock_ms > 0)))
 }
 
 /// Removes the guardians when the owner retires a key, because whoever copied that key may have named them.

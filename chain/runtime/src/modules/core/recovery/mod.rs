@@ -34,17 +34,31 @@ impl Module for Recovery {
         let account = context.sender;
         match act {
             Act::Recover { account, key } => execute::request(context, &account, key),
-            Act::Object if execute::clear(context, &account) == 0 => Err(Error::NoKeyRequest.into()),
+            Act::Object if execute::clear(context, &account) == 0 => {
+                Err(Error::NoKeyRequest.into())
+            }
             Act::Object => Ok(()),
-            _ if account == wmall_ledger::council() || context.seats().key_of(&account).is_some() => require(
-                context,
-                false,
-                "the keys of the council and of validators change by a decision or with `wmall gov stand`",
-            ),
-            Act::Rotate { key, reader_key, address_key } => execute::replace(
+            _ if account == wmall_ledger::council()
+                || context.seats().key_of(&account).is_some() =>
+            {
+                require(
+                    context,
+                    false,
+                    "the keys of the council and of validators change by a decision or with `wmall gov stand`",
+                )
+            }
+            Act::Rotate {
+                key,
+                reader_key,
+                address_key,
+            } => execute::replace(
                 context,
                 key,
-                &KeyReplaced { account, reader_key: Some(reader_key), address_key: Some(address_key) },
+                &KeyReplaced {
+                    account,
+                    reader_key: Some(reader_key),
+                    address_key: Some(address_key),
+                },
             )
             .map(|()| execute::forget(context, &account)),
             Act::SetGuardians(guardians) => execute::set_guardians(context, guardians),

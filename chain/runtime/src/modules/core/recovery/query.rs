@@ -15,7 +15,10 @@ pub(crate) enum Query {
     /// The keys that sign for an account, and how many of them must. It is null for an unused account.
     Signers(AccountId),
     /// Like `protection`, for one of the account's guardians or, without one, for the council. It is null for others.
-    Guarded { account: AccountId, guardian: Option<AccountId> },
+    Guarded {
+        account: AccountId,
+        guardian: Option<AccountId>,
+    },
 }
 
 /// The keys that sign for an account.
@@ -32,7 +35,10 @@ pub struct Signers {
 impl From<Account> for Signers {
     fn from(account: Account) -> Self {
         let (keys, threshold) = account.keys();
-        Self { keys: keys.to_vec(), threshold }
+        Self {
+            keys: keys.to_vec(),
+            threshold,
+        }
     }
 }
 
@@ -50,7 +56,9 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Protection(account) => Audience::Account(account),
-            Self::Guarded { guardian, .. } => guardian.map_or(Audience::Governance, Audience::Account),
+            Self::Guarded { guardian, .. } => {
+                guardian.map_or(Audience::Governance, Audience::Account)
+            }
             Self::Signers(_) => Audience::Everyone,
         }
     }
@@ -65,7 +73,9 @@ impl ModuleQuery for Query {
                 let is_member = state.get(&crate::members::MEMBERS, &account)?.is_some();
                 Response::Protection(
                     guardian
-                        .map_or(is_member, |guardian| protection.guardians.accounts.contains(&guardian))
+                        .map_or(is_member, |guardian| {
+                            protection.guardians.accounts.contains(&guardian)
+                        })
                         .then_some(protection),
                 )
             }

@@ -5,10 +5,13 @@ use crate::modules::prelude::*;
 /// Maximum number of an account's guardians.
 pub const MAX_GUARDIANS: usize = 8;
 
-pub(super) const PROTECTIONS: Table<AccountId, Protection> = Table::new(RECOVERY_MODULE, "protections");
+pub(super) const PROTECTIONS: Table<AccountId, Protection> =
+    Table::new(RECOVERY_MODULE, "protections");
 
 /// Who may replace an account's key.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Guardians {
     /// The guardians' accounts.
     pub accounts: Vec<AccountId>,
@@ -32,7 +35,9 @@ pub struct KeyRequest {
 }
 
 /// An account's guardians, and the open requests.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[non_exhaustive]
 pub struct Protection {
     /// The guardians. The list is empty if the account has none.

@@ -34,7 +34,11 @@ pub struct Committee {
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
     /// Creates all WMALL, under this symbol. Nothing is released yet.
-    Create { symbol: String, beneficiaries: Box<Beneficiaries>, committee: Committee },
+    Create {
+        symbol: String,
+        beneficiaries: Box<Beneficiaries>,
+        committee: Committee,
+    },
     /// Declares the listing, which starts the releases, the split of the income, and the rewards.
     List,
     /// Pays the sender's accrued dividends.
@@ -71,31 +75,53 @@ pub(crate) enum Due {
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         let with = |sentence: Description, committee: &Committee| {
-            sentence.note("committee", Part::keys(&committee.keys)).note("threshold", committee.threshold)
+            sentence
+                .note("committee", Part::keys(&committee.keys))
+                .note("threshold", committee.threshold)
         };
         match self {
-            Self::Create { symbol, beneficiaries: to, committee } => {
-                with(say!("[Create|Created] WMALL with the symbol {symbol}", symbol), committee)
-                    .note("financing", to.financing)
-                    .note("community", to.community)
-                    .note("research", to.research)
-                    .note("business", to.business)
-                    .note("marketing", to.marketing)
-                    .note("team", to.team)
-            }
+            Self::Create {
+                symbol,
+                beneficiaries: to,
+                committee,
+            } => with(
+                say!("[Create|Created] WMALL with the symbol {symbol}", symbol),
+                committee,
+            )
+            .note("financing", to.financing)
+            .note("community", to.community)
+            .note("research", to.research)
+            .note("business", to.business)
+            .note("marketing", to.marketing)
+            .note("team", to.team),
             Self::List => say!("[Declare|Declared] the listing of WMALL"),
             Self::Claim => say!("[Claim|Claimed] dividends"),
             Self::Spend { asset, to, units } => {
-                say!("[Pay|Paid] {amount} from the treasury to {to}", amount = amount(asset, units), to)
+                say!(
+                    "[Pay|Paid] {amount} from the treasury to {to}",
+                    amount = amount(asset, units),
+                    to
+                )
             }
-            Self::SetCommittee(committee) => with(say!("Set the foundation's committee"), committee),
+            Self::SetCommittee(committee) => {
+                with(say!("Set the foundation's committee"), committee)
+            }
         }
     }
 
     fn named(self) -> Vec<AccountId> {
         match self {
-            Self::Create { beneficiaries: to, .. } => {
-                vec![to.financing, to.community, to.research, to.business, to.marketing, to.team]
+            Self::Create {
+                beneficiaries: to, ..
+            } => {
+                vec![
+                    to.financing,
+                    to.community,
+                    to.research,
+                    to.business,
+                    to.marketing,
+                    to.team,
+                ]
             }
             Self::Spend { to, .. } => vec![to],
             Self::List | Self::Claim | Self::SetCommittee(_) => Vec::new(),

@@ -9,52 +9,109 @@ use super::state::{GRANTS, Grant};
 use super::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
 use crate::wmall::{
-    FOUNDATION, LISTED, Request, TREASURY, UNRELEASED, VALIDATORS, WMALL, WMALL_DECIMALS, WMALL_SUPPLY,
-    foundation, module_accounts,
+    FOUNDATION, LISTED, Request, TREASURY, UNRELEASED, VALIDATORS, WMALL, WMALL_DECIMALS,
+    WMALL_SUPPLY, foundation, module_accounts,
 };
 
 pub(super) fn set_committee(
     context: &mut Context<'_, '_>,
     Committee { keys, threshold }: Committee,
 ) -> Outcome {
-    context.set_keys_of_pot(FOUNDATION, keys, threshold).map_err(|_| Code::BadKeys.into())
+    context
+        .set_keys_of_pot(FOUNDATION, keys, threshold)
+        .map_err(|_| Code::BadKeys.into())
 }
 
 pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Beneficiaries) -> Outcome {
     ensure(context.get(&WMALL, &()).is_none(), Error::HasWmall)?;
     let unreleased = context.pot(UNRELEASED);
-    let asset = context.create_asset("WMALL".into(), WMALL_DECIMALS, unreleased).ok_or(Code::Overflow)?;
-    context.set_terms(asset, &AssetTerms { symbol, cap: Some(WMALL_SUPPLY), freezable: false })?;
+    let asset = context
+        .create_asset("WMALL".into(), WMALL_DECIMALS, unreleased)
+        .ok_or(Code::Overflow)?;
+    context.set_terms(
+        asset,
+        &AssetTerms {
+            symbol,
+            cap: Some(WMALL_SUPPLY),
+            freezable: false,
+        },
+    )?;
     let of_ledger = [fee_pot(), held(), crate::assets::scheduled()];
-    context.open_stream(asset, &[&module_accounts().map(|(account, _)| account)[..], &of_ledger].concat())?;
+    context.open_stream(
+        asset,
+        &[
+            &module_accounts().map(|(account, _)| account)[..],
+            &of_ledger,
+        ]
+        .concat(),
+    )?;
     if context.protocol() >= 4 {
         exclude_modules(context)?;
     }
     context.issue(&unreleased, asset, WMALL_SUPPLY)?;
-    pay(context, &unreleased, &pot(REWARDS_MODULE, VALIDATORS), asset, Allocation::Validators.total())?;
-    let accounts =
-        [to.financing, to.community, to.research, to.business, foundation(), to.marketing, to.team];
-    accounts.iter().try_for_each(|account| context.check_account(account))?;
-    let grant = |(allocation, beneficiary)| Grant { allocation, beneficiary, released: 0 };
-    context.put(&GRANTS, &(), &Allocation::ALL.into_iter().zip(accounts).map(grant).collect());
+    pay(
+        context,
+        &unreleased,
+        &pot(REWARDS_MODULE, VALIDATORS),
+        asset,
+        Allocation::Validators.total(),
+    )?;
+    let accounts = [
+        to.financing,
+        to.community,
+        to.research,
+        to.business,
+        foundation(),
+        to.marketing,
+        to.team,
+    ];
+    accounts
+        .iter()
+        .try_for_each(|account| context.check_account(account))?;
+    let grant = |(allocation, beneficiary)| Grant {
+        allocation,
+        beneficiary,
+        released: 0,
+    };
+    context.put(
+        &GRANTS,
+        &(),
+        &Allocation::ALL
+            .into_iter()
+            .zip(accounts)
+            .map(grant)
+            .collect(),
+    );
     context.put(&WMALL, &(), &asset);
     Ok(())
 }
 
 /// Releases all that is due, and schedules the next quarter's release.
 pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
-    let (asset, listed_ms) = context.get(&WMALL, &()).zip(context.get(&LISTED, &())).ok_or(Error::NoWmall)?;
+    let (asset, listed_ms) = context
+        .get(&WMALL, &())
+        .zip(context.get(&LISTED, &()))
+        .ok_or(Error::NoWmall)?;
     let mut grants = context.get(&GRANTS, &()).unwrap_or_default();
     let unreleased = context.pot(UNRELEASED);
     for grant in &mut grants {
         let due = grant.allocation.due(listed_ms, context.time.0);
-        pay(context, &unreleased, &grant.beneficiary, asset, due.saturating_sub(grant.released))?;
+        pay(
+            context,
+            &unreleased,
+            &grant.beneficiary,
+            asset,
+            due.saturating_sub(grant.released),
+        )?;
         grant.released = due;
     }
     context.put(&GRANTS, &(), &grants);
     if month < LAST_MONTH {
         let month = month.saturating_add(3);
-        context.schedule_system(Time(months_after(listed_ms, month)), encode(&Due::Release { month }));
+        context.schedule_system(
+            Time(months_after(listed_ms, month)),
+            encode(&Due::Release { month }),
+        );
     }
     Ok(())
 }
@@ -69,15 +126,24 @@ pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
     context.put(&LISTED, &(), &now_ms);
     release(context, 0)?;
     schedule_split(context);
-    [REWARDS_MODULE, GOV_MODULE].into_iter().try_for_each(|module| Request::Start.send(context, module))
+    [REWARDS_MODULE, GOV_MODULE]
+        .into_iter()
+        .try_for_each(|module| Request::Start.send(context, module))
 }
 
-pub(super) fn spend(context: &mut Context<'_, '_>, to: &AccountId, asset: AssetId, units: u64) -> Outcome {
+pub(super) fn spend(
+    context: &mut Context<'_, '_>,
+    to: &AccountId,
+    asset: AssetId,
+    units: u64,
+) -> Outcome {
     let treasury = context.pot(TREASURY);
     pay(context, &treasury, to, asset, units)
 }
 
 /// Stops the dividends of all accounts for which no key can sign.
 pub(super) fn exclude_modules(context: &mut Context<'_, '_>) -> Outcome {
-    Ok(crate::modules::accounts::all().iter().try_for_each(|(account, _)| context.set_idle(account))?)
+    Ok(crate::modules::accounts::all()
+        .iter()
+        .try_for_each(|(account, _)| context.set_idle(account))?)
 }

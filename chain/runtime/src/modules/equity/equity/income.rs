@@ -10,7 +10,9 @@ use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed, treasury};
 pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
 
 /// The totals of all splits, in units of POINT.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Income {
     /// What went to the holders.
     #[serde(with = "Decimal")]
@@ -36,11 +38,16 @@ pub(crate) fn parts(context: &Context<'_, '_>, units: u64) -> [u64; 3] {
 
 /// Splits the income of the period that ends. Its dividends accrue during the next one.
 pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
-    let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME)) else { return Ok(()) };
+    let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME)) else {
+        return Ok(());
+    };
     let [dividends, buyback, rest] = parts(context, context.holding(&income, point).balance);
     let of_buyback = pot(MARKET_MODULE, BUYBACK);
-    for (to, units) in [(pot(EQUITY_MODULE, DIVIDENDS), dividends), (of_buyback, buyback), (treasury(), rest)]
-    {
+    for (to, units) in [
+        (pot(EQUITY_MODULE, DIVIDENDS), dividends),
+        (of_buyback, buyback),
+        (treasury(), rest),
+    ] {
         pay(context, &income, &to, point, units)?;
     }
     context.fund_stream(dividends, Time(after(context, &PERIOD)))?;
@@ -62,6 +69,13 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
     let units = context.take_accrued(&holder)?;
     ensure(units != 0, Error::NoDividend)?;
     let totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
-    context.put(&INCOME_TOTALS, &(), &Income { claimed: totals.claimed.saturating_add(units), ..totals });
+    context.put(
+        &INCOME_TOTALS,
+        &(),
+        &Income {
+            claimed: totals.claimed.saturating_add(units),
+            ..totals
+        },
+    );
     pay(context, &dividends, &holder, point(context)?, units)
 }

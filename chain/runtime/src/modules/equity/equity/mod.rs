@@ -34,7 +34,8 @@ impl Module for Equity {
     const HAS_DECISIONS: bool = true;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&WMALL, &LISTED, &GRANTS, &INCOME_TOTALS];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
+        &[&WMALL, &LISTED, &GRANTS, &INCOME_TOTALS];
     type Act = Act;
     type Due = Due;
     type Event = ();
@@ -45,9 +46,12 @@ impl Module for Equity {
         match act {
             Act::Claim => income::claim(context),
             _ if context.sender != council() => Err(Code::NotCouncil.into()),
-            Act::Create { symbol, beneficiaries, committee } => {
-                create(context, symbol, &beneficiaries).and_then(|()| set_committee(context, committee))
-            }
+            Act::Create {
+                symbol,
+                beneficiaries,
+                committee,
+            } => create(context, symbol, &beneficiaries)
+                .and_then(|()| set_committee(context, committee)),
             _ if context.get(&WMALL, &()).is_none() => Err(Error::NoWmall.into()),
             Act::List => list(context),
             Act::Spend { units: 0, .. } => require(context, false, AMOUNT_RULE),
@@ -75,17 +79,24 @@ impl Module for Equity {
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let Some(Overview { asset, income, .. }) = overview(state)? else { return Ok(None) };
+        let Some(Overview { asset, income, .. }) = overview(state)? else {
+            return Ok(None);
+        };
         let grants = state.get(&GRANTS, &())?.unwrap_or_default();
-        let unreleased =
-            sum(grants.iter().map(|grant| grant.allocation.total().saturating_sub(grant.released)));
+        let unreleased = sum(grants
+            .iter()
+            .map(|grant| grant.allocation.total().saturating_sub(grant.released)));
         if balance(state, &pot(EQUITY_MODULE, UNRELEASED), asset)? < unreleased {
             return Ok(Some("the unreleased allocations are not covered".into()));
         }
         let point = state.get(&POINT, &())?;
-        let funds = point.map_or(Ok(0), |point| balance(state, &pot(EQUITY_MODULE, DIVIDENDS), point))?;
-        let is_covered =
-            income.dividends.checked_sub(income.claimed).is_some_and(|open| funds >= open.into());
+        let funds = point.map_or(Ok(0), |point| {
+            balance(state, &pot(EQUITY_MODULE, DIVIDENDS), point)
+        })?;
+        let is_covered = income
+            .dividends
+            .checked_sub(income.claimed)
+            .is_some_and(|open| funds >= open.into());
         Ok((!is_covered).then(|| "the dividends exceed their share of the income".into()))
     }
 

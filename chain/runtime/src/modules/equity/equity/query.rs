@@ -60,16 +60,26 @@ pub(crate) enum Response {
 }
 
 pub(super) fn overview(state: Reader<'_>) -> Result<Option<Overview>, StateError> {
-    let Some(asset) = state.get(&WMALL, &())? else { return Ok(None) };
+    let Some(asset) = state.get(&WMALL, &())? else {
+        return Ok(None);
+    };
     let point = state.get(&POINT, &())?;
     let held = |account: AccountId, asset: Option<AssetId>| {
-        asset.map_or(Ok(0), |asset| balance(state, &account, asset)).map(|units| units as u64)
+        asset
+            .map_or(Ok(0), |asset| balance(state, &account, asset))
+            .map(|units| units as u64)
     };
     let allocation = Allocation::Validators;
     let beneficiary = pot(REWARDS_MODULE, VALIDATORS);
     let mut grants = state.get(&GRANTS, &())?.unwrap_or_default();
-    let released = allocation.total().saturating_sub(held(beneficiary, Some(asset))?);
-    grants.push(Grant { allocation, beneficiary, released });
+    let released = allocation
+        .total()
+        .saturating_sub(held(beneficiary, Some(asset))?);
+    grants.push(Grant {
+        allocation,
+        beneficiary,
+        released,
+    });
     Ok(Some(Overview {
         asset,
         listed_ms: state.get(&LISTED, &())?,
@@ -97,7 +107,9 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Overview => Response::Overview(overview(state)?),
-            Self::Dividends { account, at_ms } => Response::Dividends(state.accrued(&account, Time(at_ms))?),
+            Self::Dividends { account, at_ms } => {
+                Response::Dividends(state.accrued(&account, Time(at_ms))?)
+            }
         })
     }
 }

@@ -30,10 +30,13 @@ pub enum Allocation {
 pub fn months_after(start_ms: u64, months: u32) -> u64 {
     let later = || {
         let start = OffsetDateTime::from_unix_timestamp((start_ms / 1000).try_into().ok()?).ok()?;
-        let count = u32::from(u8::from(start.month())).checked_add(months)?.checked_sub(1)?;
+        let count = u32::from(u8::from(start.month()))
+            .checked_add(months)?
+            .checked_sub(1)?;
         let year = start.year().checked_add((count / 12) as i32)?;
         let month = Month::January.nth_next((count % 12) as u8);
-        let date = Date::from_calendar_date(year, month, start.day().min(month.length(year))).ok()?;
+        let date =
+            Date::from_calendar_date(year, month, start.day().min(month.length(year))).ok()?;
         let seconds = u64::try_from(start.replace_date(date).unix_timestamp()).ok()?;
         seconds.checked_mul(1000)?.checked_add(start_ms % 1000)
     };
@@ -55,14 +58,21 @@ impl Allocation {
 
     /// Returns the allocation's units.
     pub fn total(self) -> u64 {
-        let is_large = matches!(self, Self::Community | Self::Research | Self::Business | Self::Foundation);
+        let is_large = matches!(
+            self,
+            Self::Community | Self::Research | Self::Business | Self::Foundation
+        );
         portion(WMALL_SUPPLY, if is_large { 15 } else { 10 }, 100)
     }
 
     /// Returns the units that are due by a time, after a listing at `listed_ms`.
     pub fn due(self, listed_ms: u64, now_ms: u64) -> u64 {
-        let passed = (0..=LAST_MONTH).step_by(3).filter(|month| months_after(listed_ms, *month) <= now_ms);
-        let Some(quarters) = (passed.count() as u64).checked_sub(1) else { return 0 };
+        let passed = (0..=LAST_MONTH)
+            .step_by(3)
+            .filter(|month| months_after(listed_ms, *month) <= now_ms);
+        let Some(quarters) = (passed.count() as u64).checked_sub(1) else {
+            return 0;
+        };
         match self {
             Self::Financing if quarters < 2 => self.total() / 10,
             Self::Financing => self.total(),

@@ -50,7 +50,11 @@ pub enum Act {
     /// Cancels a proposal that has passed and is not executed yet. It is a protective measure of the seats.
     Cancel { proposal: u64 },
     /// Like `Propose`, for a vote by weight among options, which an approved script counts.
-    ProposePoll { motion: Motion, script: u32, options: Vec<String> },
+    ProposePoll {
+        motion: Motion,
+        script: u32,
+        options: Vec<String>,
+    },
     /// Votes on a proposal that has a script, in the script's own notation.
     Cast { proposal: u64, ballot: String },
 }
@@ -72,47 +76,87 @@ pub(crate) enum Event {
 
 /// Returns the id of the proposal that a transaction has opened.
 pub fn proposed_in(receipt: &Receipt) -> Option<u64> {
-    events_in(GOV_MODULE, receipt).last().map(|Event::Proposed { proposal }| proposal)
+    events_in(GOV_MODULE, receipt)
+        .last()
+        .map(|Event::Proposed { proposal }| proposal)
 }
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
             Self::HandOver => {
-                say!("[Hand|Handed] the council's powers to the association, which cannot be undone")
+                say!(
+                    "[Hand|Handed] the council's powers to the association, which cannot be undone"
+                )
             }
-            Self::Lock { units } => say!("Set the locked amount to {amount}", amount = in_wmall(units)),
+            Self::Lock { units } => say!(
+                "Set the locked amount to {amount}",
+                amount = in_wmall(units)
+            ),
             Self::SetGroup { member, group } if group.is_empty() => {
-                say!("[Remove|Removed] {member} from its controlling group", member)
+                say!(
+                    "[Remove|Removed] {member} from its controlling group",
+                    member
+                )
             }
             Self::SetGroup { member, group } => {
-                say!("Set the controlling group of {member} to {group}", member, group)
+                say!(
+                    "Set the controlling group of {member} to {group}",
+                    member,
+                    group
+                )
             }
             Self::Stand(Node { address, .. }) => {
-                say!("[Stand|Stood] for election with the validator at {address}", address)
+                say!(
+                    "[Stand|Stood] for election with the validator at {address}",
+                    address
+                )
             }
             Self::Retire => say!("[Retire|Retired] as a candidate"),
-            Self::Follow(Node { address, .. }) => say!("[Add|Added] a follower at {address}", address),
-            Self::Elect { candidates } => say!("[Vote|Voted] for {all}", all = Part::list(candidates)),
+            Self::Follow(Node { address, .. }) => {
+                say!("[Add|Added] a follower at {address}", address)
+            }
+            Self::Elect { candidates } => {
+                say!("[Vote|Voted] for {all}", all = Part::list(candidates))
+            }
             Self::Propose(Motion { title, .. }) => say!("[Propose|Proposed]: {title}", title),
-            Self::Vote { proposal, approves: true } => say!("[Vote|Voted] for proposal {proposal}", proposal),
-            Self::Vote { proposal, .. } => say!("[Vote|Voted] against proposal {proposal}", proposal),
-            Self::Answer { roll_call, .. } => say!("[Answer|Answered] roll call {roll_call}", roll_call),
+            Self::Vote {
+                proposal,
+                approves: true,
+            } => say!("[Vote|Voted] for proposal {proposal}", proposal),
+            Self::Vote { proposal, .. } => {
+                say!("[Vote|Voted] against proposal {proposal}", proposal)
+            }
+            Self::Answer { roll_call, .. } => {
+                say!("[Answer|Answered] roll call {roll_call}", roll_call)
+            }
             Self::Cancel { proposal } => say!("[Cancel|Cancelled] proposal {proposal}", proposal),
-            Self::ProposePoll { motion: Motion { title, .. }, script, options } => say!(
+            Self::ProposePoll {
+                motion: Motion { title, .. },
+                script,
+                options,
+            } => say!(
                 "[Propose|Proposed] a choice among {options}, counted by contract {script}: {title}",
                 options = Part::list(options),
                 script,
                 title
             ),
             Self::Cast { proposal, ballot } => {
-                say!("[Vote|Voted] on proposal {proposal}: {ballot}", proposal, ballot)
+                say!(
+                    "[Vote|Voted] on proposal {proposal}: {ballot}",
+                    proposal,
+                    ballot
+                )
             }
         }
     }
 
     fn named(self) -> Vec<AccountId> {
-        if let Self::SetGroup { member, .. } = self { vec![member] } else { Vec::new() }
+        if let Self::SetGroup { member, .. } = self {
+            vec![member]
+        } else {
+            Vec::new()
+        }
     }
 
     fn electorate(&self) -> Option<Electorate> {
@@ -120,7 +164,14 @@ impl Action for Act {
     }
 
     fn since(&self) -> u16 {
-        if matches!(self, Self::Cancel { .. } | Self::ProposePoll { .. } | Self::Cast { .. }) { 4 } else { 0 }
+        if matches!(
+            self,
+            Self::Cancel { .. } | Self::ProposePoll { .. } | Self::Cast { .. }
+        ) {
+            4
+        } else {
+            0
+        }
     }
 
     fn is_protective(&self) -> bool {

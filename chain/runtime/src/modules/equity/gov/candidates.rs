@@ -44,7 +44,11 @@ impl Node {
         address: String,
         (key, signer): (PublicKey, &dyn Signer),
     ) -> Self {
-        Self { key, signature: signer.sign(&Self::message(chain, member, &address)), address }
+        Self {
+            key,
+            signature: signer.sign(&Self::message(chain, member, &address)),
+            address,
+        }
     }
 
     fn message(chain: &ChainId, member: &AccountId, address: &str) -> [u8; 32] {
@@ -88,25 +92,35 @@ pub(super) fn candidates(context: &Context<'_, '_>) -> Vec<Candidate> {
 ///
 /// Returns [`StateError`] if the state cannot be read.
 pub fn may_follow(state: Reader<'_>, key: &PublicKey) -> Result<bool, StateError> {
-    let Some(NodeOwner { member, .. }) = state.get(&NODES, key)? else { return Ok(false) };
-    let is_active = state.get(&MEMBERS, &member)?.is_some_and(|member| member.status == Status::Active);
-    Ok(is_active && state.get(&NODE_OF, &member)? == Some(*key) && state.get(&OFFENDERS, key)?.is_none())
+    let Some(NodeOwner { member, .. }) = state.get(&NODES, key)? else {
+        return Ok(false);
+    };
+    let is_active = state
+        .get(&MEMBERS, &member)?
+        .is_some_and(|member| member.status == Status::Active);
+    Ok(is_active
+        && state.get(&NODE_OF, &member)? == Some(*key)
+        && state.get(&OFFENDERS, key)?.is_none())
 }
 
 /// Makes a node the sender's current one.
 fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
     let member = context.sender;
     let known = context.get(&NODES, &node.key);
-    let is_free =
-        known.is_none_or(|owner| owner.member == member) && context.get(&OFFENDERS, &node.key).is_none();
+    let is_free = known.is_none_or(|owner| owner.member == member)
+        && context.get(&OFFENDERS, &node.key).is_none();
     let message = Node::message(&context.chain, &member, &node.address);
-    if !(is_free && is_address(&node.address) && Zip215.check(&node.key, &message, &node.signature)) {
+    if !(is_free && is_address(&node.address) && Zip215.check(&node.key, &message, &node.signature))
+    {
         return Err(Error::BadNode.into());
     }
     context.put(
         &NODES,
         &node.key,
-        &NodeOwner { member, stake: known.map_or(0, |owner| owner.stake).max(stake) },
+        &NodeOwner {
+            member,
+            stake: known.map_or(0, |owner| owner.stake).max(stake),
+        },
     );
     context.put(&NODE_OF, &member, &node.key);
     Ok(())
@@ -114,7 +128,10 @@ fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
 
 pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
     let member = members::active(context, &context.sender, Role::Merchant)?.account;
-    if candidates(context).iter().any(|candidate| candidate.member == member) {
+    if candidates(context)
+        .iter()
+        .any(|candidate| candidate.member == member)
+    {
         return Err(Error::AlreadyCandidate.into());
     }
     register(context, node, 0)
@@ -122,7 +139,11 @@ pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
 
 /// Whether a key has a seat in this epoch or the next.
 pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
-    seats.keys.contains(key) || seats.next.as_ref().is_some_and(|next| next.keys.contains(key))
+    seats.keys.contains(key)
+        || seats
+            .next
+            .as_ref()
+            .is_some_and(|next| next.keys.contains(key))
 }
 
 /// Lists the sender as a candidate, or replaces its details, and locks what its stake lacks.
@@ -134,7 +155,13 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
     register(context, &node, stake)?;
     let locked = Lock::of(context, &member).locked;
     locks::set(context, locked.max(stake))?;
-    let candidate = Candidate { member, key: node.key, address: node.address, stake, is_retiring: false };
+    let candidate = Candidate {
+        member,
+        key: node.key,
+        address: node.address,
+        stake,
+        is_retiring: false,
+    };
     let count = all.len();
     let mut has_moved = false;
     match all.iter_mut().find(|known| known.member == member) {
@@ -153,10 +180,16 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
     Ok(has_moved)
 }
 
-pub(super) fn retire(context: &mut Context<'_, '_>, is_meant: impl Fn(&Candidate) -> bool) -> Outcome {
+pub(super) fn retire(
+    context: &mut Context<'_, '_>,
+    is_meant: impl Fn(&Candidate) -> bool,
+) -> Outcome {
     let mut all = candidates(context);
     let seats = context.seats();
-    all.iter_mut().find(|candidate| is_meant(candidate)).ok_or(Error::NotCandidate)?.is_retiring = true;
+    all.iter_mut()
+        .find(|candidate| is_meant(candidate))
+        .ok_or(Error::NotCandidate)?
+        .is_retiring = true;
     save_without_retired(context, &seats, all);
     Ok(())
 }
@@ -167,9 +200,14 @@ pub(super) fn save_without_retired(
     seats: &wmall_ledger::Seats,
     mut all: Vec<Candidate>,
 ) {
-    let keys = seats.keys.iter().chain(seats.next.iter().flat_map(|next| &next.keys));
+    let keys = seats
+        .keys
+        .iter()
+        .chain(seats.next.iter().flat_map(|next| &next.keys));
     let moving = Vec::from_iter(keys.filter_map(|key| former_owner(context, key)));
-    all.retain(|known| !known.is_retiring || is_seated(seats, &known.key) || moving.contains(&known.member));
+    all.retain(|known| {
+        !known.is_retiring || is_seated(seats, &known.key) || moving.contains(&known.member)
+    });
     context.put(&CANDIDATES, &(), &all);
 }
 
@@ -180,16 +218,27 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
         return Ok(None);
     }
     context.put(&OFFENDERS, key, &());
-    if candidates(context).iter().any(|candidate| candidate.key == *key) {
+    if candidates(context)
+        .iter()
+        .any(|candidate| candidate.key == *key)
+    {
         retire(context, |candidate| candidate.key == *key)?;
     }
-    let Some(NodeOwner { member, stake }) = context.get(&NODES, key) else { return Ok(None) };
+    let Some(NodeOwner { member, stake }) = context.get(&NODES, key) else {
+        return Ok(None);
+    };
     let penalty = share(context, stake, &PENALTY);
     locks::slash(context, &member, penalty).map(|()| Some(member))
 }
 
 /// Returns a key's member, if that member has registered another key since. Needs protocol 4.
 pub(super) fn former_owner(context: &Context<'_, '_>, key: &PublicKey) -> Option<AccountId> {
-    let owner = if context.protocol() >= 4 { context.get(&NODES, key) } else { None };
-    owner.map(|owner| owner.member).filter(|member| context.get(&NODE_OF, member) != Some(*key))
+    let owner = if context.protocol() >= 4 {
+        context.get(&NODES, key)
+    } else {
+        None
+    };
+    owner
+        .map(|owner| owner.member)
+        .filter(|member| context.get(&NODE_OF, member) != Some(*key))
 }

@@ -16,7 +16,8 @@ pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
 /// The candidates that got votes in the last election that had any, best first, and one per group.
 pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking");
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
-const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> = Table::new(GOV_MODULE, "election-ballots");
+const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
+    Table::new(GOV_MODULE, "election-ballots");
 /// The weight of the ballots in the open election. Like the tables below, it needs protocol 4.
 const CAST: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
 /// The number of seats that the open election fills, if it is a by-election.
@@ -25,7 +26,9 @@ const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
 pub(super) const SIZE: Table<(), u8> = Table::new(GOV_MODULE, "size");
 
 /// An election.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Election {
     /// Its number, from 1.
     pub number: u32,
@@ -40,11 +43,24 @@ pub struct Election {
 }
 
 pub(super) fn open(context: &mut Context<'_, '_>) {
-    let number = context.get(&ELECTION, &()).map_or(0, |last| last.number).saturating_add(1);
+    let number = context
+        .get(&ELECTION, &())
+        .map_or(0, |last| last.number)
+        .saturating_add(1);
     let from_ms = context.time.0;
     let until_ms = after(context, &BALLOT);
     let next_ms = after(context, &TERM).max(until_ms);
-    context.put(&ELECTION, &(), &Election { number, from_ms, until_ms, next_ms, votes: Vec::new() });
+    context.put(
+        &ELECTION,
+        &(),
+        &Election {
+            number,
+            from_ms,
+            until_ms,
+            next_ms,
+            votes: Vec::new(),
+        },
+    );
     locks::keep_until(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
     context.schedule_system(Time(next_ms), encode(&Due::OpenElection));
@@ -55,29 +71,50 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
     if context.protocol() >= 4 {
         crate::members::active_sender(context)?;
     }
-    let mut election =
-        context.get(&ELECTION, &()).filter(|open| context.time.0 < open.until_ms).ok_or(Error::NoElection)?;
+    let mut election = context
+        .get(&ELECTION, &())
+        .filter(|open| context.time.0 < open.until_ms)
+        .ok_or(Error::NoElection)?;
     let is_valid = chosen.len() <= MAX_SEATS && BTreeSet::from_iter(&chosen).len() == chosen.len();
-    require(context, is_valid, "a ballot names up to 21 different candidates")?;
-    let standing = candidates(context).into_iter().filter(|candidate| !candidate.is_retiring);
+    require(
+        context,
+        is_valid,
+        "a ballot names up to 21 different candidates",
+    )?;
+    let standing = candidates(context)
+        .into_iter()
+        .filter(|candidate| !candidate.is_retiring);
     let mut votes = BTreeMap::from_iter(standing.map(|candidate| (candidate.member, 0u64)));
     let (voter, weight) = locks::weigh(context, election.from_ms)?;
-    let earlier = context.get(&BALLOTS, &voter).filter(|(number, ..)| *number == election.number);
+    let earlier = context
+        .get(&BALLOTS, &voter)
+        .filter(|(number, ..)| *number == election.number);
     let (_, earlier_weight, earlier) = earlier.unwrap_or_default();
     // The votes for a candidate that has withdrawn are kept, in case it stands again.
     for member in &chosen {
         *votes.get_mut(member).ok_or(Error::NotCandidate)? = weight;
     }
     for (member, sum) in election.votes {
-        let others = sum.saturating_sub(if earlier.contains(&member) { earlier_weight } else { 0 });
-        votes.entry(member).and_modify(|own| *own = own.saturating_add(others)).or_insert(others);
+        let others = sum.saturating_sub(if earlier.contains(&member) {
+            earlier_weight
+        } else {
+            0
+        });
+        votes
+            .entry(member)
+            .and_modify(|own| *own = own.saturating_add(others))
+            .or_insert(others);
     }
     election.votes = votes.into_iter().filter(|(_, sum)| *sum > 0).collect();
     if context.protocol() >= 4 {
         context.put(
             &CAST,
             &(),
-            &context.get(&CAST, &()).unwrap_or(0).saturating_sub(earlier_weight).saturating_add(weight),
+            &context
+                .get(&CAST, &())
+                .unwrap_or(0)
+                .saturating_sub(earlier_weight)
+                .saturating_add(weight),
         );
     }
     context.put(&BALLOTS, &voter, &(election.number, weight, chosen));
@@ -91,30 +128,56 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     let mut vacancies = None;
     if context.protocol() >= 4 {
         // An election that was open at the upgrade has uncounted ballots.
-        let cast = votes.values().copied().chain(context.get(&CAST, &())).max().unwrap_or(0);
+        let cast = votes
+            .values()
+            .copied()
+            .chain(context.get(&CAST, &()))
+            .max()
+            .unwrap_or(0);
         let has_turnout = cast >= share(context, locks::active_weight(context), &TURNOUT);
         votes.retain(|_, own| has_turnout && *own >= share(context, cast, &MIN_SUPPORT));
         vacancies = context.get(&VACANCIES, &());
         context.delete(&CAST, &());
         context.delete(&VACANCIES, &());
     }
-    let standing = Vec::from_iter(candidates(context).into_iter().filter(|candidate| !candidate.is_retiring));
-    let mut ranking =
-        Vec::from_iter(standing.iter().map(|candidate| candidate.member).filter(|id| votes.contains_key(id)));
+    let standing = Vec::from_iter(
+        candidates(context)
+            .into_iter()
+            .filter(|candidate| !candidate.is_retiring),
+    );
+    let mut ranking = Vec::from_iter(
+        standing
+            .iter()
+            .map(|candidate| candidate.member)
+            .filter(|id| votes.contains_key(id)),
+    );
     ranking.sort_by_key(|member| Reverse(votes.get(member)));
     let mut groups = BTreeSet::new();
-    let elected = vacancies.and_then(|_| context.get(&RANKING, &())).unwrap_or_default();
+    let elected = vacancies
+        .and_then(|_| context.get(&RANKING, &()))
+        .unwrap_or_default();
     // A by-election fills a seat only if its winner has none yet.
     let seats = vacancies.map(|_| context.seats().keys).unwrap_or_default();
-    let seated =
-        standing.iter().filter(|candidate| seats.contains(&candidate.key)).map(|candidate| &candidate.member);
-    groups.extend(elected.iter().chain(seated).map(|member| Lock::of(context, member).voter(member)));
+    let seated = standing
+        .iter()
+        .filter(|candidate| seats.contains(&candidate.key))
+        .map(|candidate| &candidate.member);
+    groups.extend(
+        elected
+            .iter()
+            .chain(seated)
+            .map(|member| Lock::of(context, member).voter(member)),
+    );
     ranking.retain(|member| groups.insert(Lock::of(context, member).voter(member)));
     if let Some(count) = vacancies {
         ranking.truncate(count.into());
         ranking = [elected, ranking].concat();
     } else if context.protocol() >= 4 && !ranking.is_empty() {
-        context.put(&SIZE, &(), &(ranking.len().max(context.seats().keys.len()) as u8));
+        context.put(
+            &SIZE,
+            &(),
+            &(ranking.len().max(context.seats().keys.len()) as u8),
+        );
     }
     if !ranking.is_empty() {
         context.put(&RANKING, &(), &ranking);
@@ -134,16 +197,26 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
     let from_ms = context.time.0;
     let until_ms = after(context, &BALLOT);
     let is_over = |last: &Election| {
-        last.until_ms < from_ms && context.get(&CAST, &()).is_none() && context.get(&VACANCIES, &()).is_none()
+        last.until_ms < from_ms
+            && context.get(&CAST, &()).is_none()
+            && context.get(&VACANCIES, &()).is_none()
     };
-    let Some(last) = context.get(&ELECTION, &()).filter(|last| is_over(last) && until_ms < last.next_ms)
+    let Some(last) = context
+        .get(&ELECTION, &())
+        .filter(|last| is_over(last) && until_ms < last.next_ms)
     else {
         return;
     };
     context.put(
         &ELECTION,
         &(),
-        &Election { number: last.number.saturating_add(1), from_ms, until_ms, votes: Vec::new(), ..last },
+        &Election {
+            number: last.number.saturating_add(1),
+            from_ms,
+            until_ms,
+            votes: Vec::new(),
+            ..last
+        },
     );
     context.put(&VACANCIES, &(), &(vacancies as u8));
     locks::keep_until(context, until_ms);

@@ -9,7 +9,11 @@ use crate::wmall::{HANDED_OVER, is_handed_over, listed};
 pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
     listed(context)?;
     let has_powers = !is_handed_over(context);
-    require(context, has_powers, "the council has already handed over its powers")?;
+    require(
+        context,
+        has_powers,
+        "the council has already handed over its powers",
+    )?;
     let now_ms = context.time.0;
     context.put(&HANDED_OVER, &(), &now_ms);
     elections::open(context);
@@ -17,7 +21,8 @@ pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
 }
 
 pub(super) fn lock(context: &mut Context<'_, '_>, units: u64) -> Outcome {
-    let is_bound = |candidate: &Candidate| candidate.member == context.sender && units < candidate.stake;
+    let is_bound =
+        |candidate: &Candidate| candidate.member == context.sender && units < candidate.stake;
     if candidates::candidates(context).iter().any(is_bound) {
         Err(Error::StakeLocked.into())
     } else {

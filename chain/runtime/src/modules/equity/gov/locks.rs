@@ -23,7 +23,9 @@ const UNLOCKS: Table<AccountId, Vec<(u64, u64)>> = Table::new(GOV_MODULE, "unloc
 const MAX_UNLOCKS: usize = 64;
 
 /// A member's WMALL in the module's account. All of it earns dividends.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Lock {
     /// The units that count for votes, including a candidate's stake.
     #[serde(with = "Decimal")]
@@ -38,7 +40,9 @@ pub struct Lock {
 }
 
 /// A group, or a member that is in none.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Voter {
     /// The units that its members have locked.
     #[serde(with = "Decimal")]
@@ -50,7 +54,9 @@ pub struct Voter {
 }
 
 fn weight(context: &Context<'_, '_>, locked: u64) -> u64 {
-    (locked / ONE_WMALL).isqrt().min(context.parameter(&MAX_WEIGHT))
+    (locked / ONE_WMALL)
+        .isqrt()
+        .min(context.parameter(&MAX_WEIGHT))
 }
 
 /// Returns the part of the total weight that is due to members who cannot vote.
@@ -74,7 +80,10 @@ fn inactive_weight(context: &Context<'_, '_>) -> u64 {
 /// Changes a voter, and computes its weight again.
 fn update(context: &mut Context<'_, '_>, id: &AccountId, change: impl FnOnce(&mut Voter)) -> Voter {
     let mut voter = context.get(&VOTERS, id).unwrap_or_default();
-    let others = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0).saturating_sub(voter.weight);
+    let others = context
+        .get(&TOTAL_WEIGHT, &())
+        .unwrap_or(0)
+        .saturating_sub(voter.weight);
     change(&mut voter);
     voter.weight = weight(context, voter.locked);
     context.put(&TOTAL_WEIGHT, &(), &others.saturating_add(voter.weight));
@@ -85,7 +94,11 @@ fn update(context: &mut Context<'_, '_>, id: &AccountId, change: impl FnOnce(&mu
 impl Lock {
     /// Returns the key in [`VOTERS`] of the member that has this lock.
     pub fn voter(&self, member: &AccountId) -> AccountId {
-        if self.group.is_empty() { *member } else { pot(GOV_MODULE, &format!("group {}", self.group)) }
+        if self.group.is_empty() {
+            *member
+        } else {
+            pot(GOV_MODULE, &format!("group {}", self.group))
+        }
     }
 
     pub(super) fn of(context: &Context<'_, '_>, member: &AccountId) -> Self {
@@ -99,7 +112,11 @@ impl Lock {
         update(context, &before.voter(member), |voter| {
             voter.locked = voter.locked.saturating_sub(before.locked)
         });
-        let regrouped_ms = if before.group != self.group && self.locked > 0 { context.time.0 } else { 0 };
+        let regrouped_ms = if before.group != self.group && self.locked > 0 {
+            context.time.0
+        } else {
+            0
+        };
         update(context, &self.voter(member), |voter| {
             voter.locked = voter.locked.saturating_add(self.locked);
             voter.regrouped_ms = voter.regrouped_ms.max(regrouped_ms);
@@ -152,9 +169,19 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
         context.schedule(Time(at_ms), encode(&Due::Unlock(member)));
     } else {
         active_sender(context)?;
-        pay(context, &member, &pot, asset, units.saturating_sub(lock.locked))?;
+        pay(
+            context,
+            &member,
+            &pot,
+            asset,
+            units.saturating_sub(lock.locked),
+        )?;
     }
-    Lock { locked: units, ..lock }.save(context, &member)
+    Lock {
+        locked: units,
+        ..lock
+    }
+    .save(context, &member)
 }
 
 /// Returns a member's unlocking WMALL, unless a later unlock has postponed that.
@@ -173,7 +200,13 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
     } else if context.time.0 < lock.unlock_ms {
         return Ok(());
     }
-    pay(context, &pot, member, listed(context)?, lock.unlocking.saturating_sub(unlocking))?;
+    pay(
+        context,
+        &pot,
+        member,
+        listed(context)?,
+        lock.unlocking.saturating_sub(unlocking),
+    )?;
     Lock { unlocking, ..lock }.save(context, member)
 }
 
@@ -186,24 +219,46 @@ pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u6
     context.burn(&pot, listed(context)?, add(of_locked, of_unlocking)?)?;
     let locked = lock.locked.saturating_sub(of_locked);
     let unlocking = lock.unlocking.saturating_sub(of_unlocking);
-    Lock { locked, unlocking, ..lock }.save(context, member)
+    Lock {
+        locked,
+        unlocking,
+        ..lock
+    }
+    .save(context, member)
 }
 
-pub(super) fn set_group(context: &mut Context<'_, '_>, member: &AccountId, group: String) -> Outcome {
+pub(super) fn set_group(
+    context: &mut Context<'_, '_>,
+    member: &AccountId,
+    group: String,
+) -> Outcome {
     listed(context)?;
     members::member(context, member)?;
-    require(context, group.is_empty() || is_text(&group, 64), "a group's name has at most 64 bytes")?;
-    Lock { group, ..Lock::of(context, member) }.save(context, member)
+    require(
+        context,
+        group.is_empty() || is_text(&group, 64),
+        "a group's name has at most 64 bytes",
+    )?;
+    Lock {
+        group,
+        ..Lock::of(context, member)
+    }
+    .save(context, member)
 }
 
 /// Returns the weight that can vote.
 pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
-    context.get(&TOTAL_WEIGHT, &()).unwrap_or(0).saturating_sub(inactive_weight(context))
+    context
+        .get(&TOTAL_WEIGHT, &())
+        .unwrap_or(0)
+        .saturating_sub(inactive_weight(context))
 }
 
 /// Returns the unlocks that are not due yet. Those from before protocol 4 share one date.
 fn waiting(context: &Context<'_, '_>, member: &AccountId, lock: &Lock) -> Vec<(u64, u64)> {
-    let mut all = context.get(&UNLOCKS, member).unwrap_or(vec![(lock.unlock_ms, lock.unlocking)]);
+    let mut all = context
+        .get(&UNLOCKS, member)
+        .unwrap_or(vec![(lock.unlock_ms, lock.unlocking)]);
     all.retain(|(at_ms, _)| context.time.0 < *at_ms);
     all
 }

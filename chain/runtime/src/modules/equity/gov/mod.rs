@@ -28,8 +28,8 @@ use self::execute::{hand_over, lock};
 pub use self::locks::{LOCKED, Lock, VOTERS, Voter};
 pub use self::polls::{POLLS, Poll};
 pub use self::proposals::{
-    InvalidMotion, MAX_MEASURES, MAX_TEXT, MAX_TITLE, Measure, Motion, PROPOSAL_FAILURES, PROPOSALS,
-    Proposal, SeatVote, Stage,
+    InvalidMotion, MAX_MEASURES, MAX_TEXT, MAX_TITLE, Measure, Motion, PROPOSAL_FAILURES,
+    PROPOSALS, Proposal, SeatVote, Stage,
 };
 use self::query::Query;
 pub use self::query::{Association, Contender, VotingPower, association};
@@ -49,8 +49,14 @@ impl Module for Gov {
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const HAS_DECISIONS: bool = true;
     const ENACTS_PROPOSALS: bool = true;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
-        &[&HANDED_OVER, &CANDIDATES, &ELECTION, &PROPOSALS, &PROPOSAL_FAILURES, &POLLS];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[
+        &HANDED_OVER,
+        &CANDIDATES,
+        &ELECTION,
+        &PROPOSALS,
+        &PROPOSAL_FAILURES,
+        &POLLS,
+    ];
     type Act = Act;
     type Due = Due;
     type Event = Event;
@@ -66,7 +72,10 @@ impl Module for Gov {
             Act::HandOver => hand_over(context),
             Act::SetGroup { member, group } => locks::set_group(context, &member, group),
             Act::Lock { units } => lock(context, units),
-            Act::Answer { roll_call, connected } => roll_call::answer(context, roll_call, &connected),
+            Act::Answer {
+                roll_call,
+                connected,
+            } => roll_call::answer(context, roll_call, &connected),
             _ if !is_handed_over(context) => Err(Error::NoAssociation.into()),
             Act::Cancel { proposal } => proposals::cancel(context, proposal),
             Act::Stand(node) => {
@@ -81,7 +90,11 @@ impl Module for Gov {
             Act::Elect { candidates } => elections::vote(context, candidates),
             Act::Propose(motion) => proposals::propose(context, motion)
                 .map(|proposal| emit(context, NAME, &Event::Proposed { proposal })),
-            Act::ProposePoll { motion, script, options } => {
+            Act::ProposePoll {
+                motion,
+                script,
+                options,
+            } => {
                 require(
                     context,
                     motion.electorate == Electorate::Weight,

@@ -51,13 +51,26 @@ pub(super) fn open(
 ) -> Outcome {
     approved_script(context, script)?;
     let is_valid = (2..=MAX_OPTIONS).contains(&options.len())
-        && std::collections::BTreeSet::from_iter(options.iter().filter(|text| is_text(text, MAX_TEXT))).len()
+        && std::collections::BTreeSet::from_iter(
+            options.iter().filter(|text| is_text(text, MAX_TEXT)),
+        )
+        .len()
             == options.len();
-    require(context, is_valid, "a poll has 2 to 9 different options, of 1 to 64 bytes each")?;
+    require(
+        context,
+        is_valid,
+        "a poll has 2 to 9 different options, of 1 to 64 bytes each",
+    )?;
     context.put(
         &POLLS,
         &Position(proposal.into()),
-        &Poll { script, options, ballots: 0, turnout: 0, winner: None },
+        &Poll {
+            script,
+            options,
+            ballots: 0,
+            turnout: 0,
+            winner: None,
+        },
     );
     Ok(())
 }
@@ -78,10 +91,20 @@ impl Poll {
             "a ballot has 1 to 64 bytes, without control characters",
         )?;
         let script = approved_script(context, self.script)?;
-        let size = context.get(&CODE, &script.code).map_or(0, |code| code.len() as u64);
+        let size = context
+            .get(&CODE, &script.code)
+            .map_or(0, |code| code.len() as u64);
         let limit = add(script.load_work, add(size, BALLOT_WORK)?)?;
-        run_script(context, &script, "ballot", &[self.options.len().to_string(), ballot.clone()], limit)?;
-        let place = context.get(&PLACES, &(proposal, voter)).unwrap_or(self.ballots);
+        run_script(
+            context,
+            &script,
+            "ballot",
+            &[self.options.len().to_string(), ballot.clone()],
+            limit,
+        )?;
+        let place = context
+            .get(&PLACES, &(proposal, voter))
+            .unwrap_or(self.ballots);
         let at = ballot_position(proposal, place);
         let earlier = context.get(&BALLOTS, &at).map_or(0, |(weight, _)| weight);
         self.ballots = self.ballots.max(place.saturating_add(1));
@@ -107,8 +130,14 @@ impl Poll {
         let range = ballot_position(proposal, 0).0..=ballot_position(proposal, u32::MAX).0;
         let ballots = context.scan(&BALLOTS, range, self.ballots as usize);
         let mut arguments = vec![self.options.len().to_string()];
-        arguments.extend(ballots.iter().map(|(_, (weight, ballot))| format!("{weight} {ballot}")));
-        let winner = run_script(context, &script, "tally", &arguments, TALLY_WORK)?.parse::<u8>().ok();
+        arguments.extend(
+            ballots
+                .iter()
+                .map(|(_, (weight, ballot))| format!("{weight} {ballot}")),
+        );
+        let winner = run_script(context, &script, "tally", &arguments, TALLY_WORK)?
+            .parse::<u8>()
+            .ok();
         let winner = winner
             .filter(|number| usize::from(*number) <= self.options.len())
             .ok_or(contracts::Error::Trapped)?;

@@ -55,13 +55,19 @@ impl From<Body> for Measure {
 impl Measure {
     /// Returns the action as a transaction body.
     pub fn body(&self) -> Body {
-        Body { module: self.module, payload: self.payload.clone() }
+        Body {
+            module: self.module,
+            payload: self.payload.clone(),
+        }
     }
 
     /// Whether the action takes effect only with a new epoch.
     fn needs_epoch(&self) -> bool {
         use Decision::{ModuleParameters, Parameters, Upgrade};
-        matches!(Decision::of(&self.body()), Some(Parameters(_) | ModuleParameters(_) | Upgrade { .. }))
+        matches!(
+            Decision::of(&self.body()),
+            Some(Parameters(_) | ModuleParameters(_) | Upgrade { .. })
+        )
     }
 }
 
@@ -137,7 +143,9 @@ pub struct Proposal {
 
 impl Proposal {
     fn load(context: &Context<'_, '_>, id: u64) -> Outcome<Self> {
-        context.get(&PROPOSALS, &Position(id.into())).ok_or(Error::ProposalNotOpen.into())
+        context
+            .get(&PROPOSALS, &Position(id.into()))
+            .ok_or(Error::ProposalNotOpen.into())
     }
 
     fn save(&self, context: &mut Context<'_, '_>) {
@@ -155,7 +163,13 @@ impl Proposal {
     }
 
     fn schedule_execution(&self, context: &mut Context<'_, '_>) {
-        for due in [Due::Enact(self.id), Due::Review { proposal: self.id, due_ms: self.due_ms }] {
+        for due in [
+            Due::Enact(self.id),
+            Due::Review {
+                proposal: self.id,
+                due_ms: self.due_ms,
+            },
+        ] {
             context.schedule_system(Time(self.due_ms), encode(&due));
         }
     }
@@ -164,18 +178,35 @@ impl Proposal {
 fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
     let is_readable = is_text(&motion.title, MAX_TITLE)
         && motion.text.len() <= MAX_TEXT
-        && !motion.text.contains(|letter: char| letter.is_control() && !"\n\t".contains(letter));
+        && !motion
+            .text
+            .contains(|letter: char| letter.is_control() && !"\n\t".contains(letter));
     require(
         context,
         is_readable,
         "a title has 1 to 128 bytes and a text up to 4096, without control characters",
     )?;
-    let bytes: usize = motion.measures.iter().map(|measure| measure.payload.len()).sum();
+    let bytes: usize = motion
+        .measures
+        .iter()
+        .map(|measure| measure.payload.len())
+        .sum();
     let is_small = motion.measures.len() <= MAX_MEASURES && bytes <= MAX_BYTES;
-    require(context, is_small, "a proposal has at most 16 measures, of 16 KiB together")?;
-    motion.measures.iter().try_for_each(|Measure { module, payload }| {
-        call(context, *module, &Decree::Check(motion.electorate, payload.clone()))
-    })
+    require(
+        context,
+        is_small,
+        "a proposal has at most 16 measures, of 16 KiB together",
+    )?;
+    motion
+        .measures
+        .iter()
+        .try_for_each(|Measure { module, payload }| {
+            call(
+                context,
+                *module,
+                &Decree::Check(motion.electorate, payload.clone()),
+            )
+        })
 }
 
 /// Opens a vote. A validator's own key needs no deposit for a protocol matter, and has its own limit, so that neither
@@ -187,8 +218,13 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     check(context, &motion)?;
     let proposer = context.sender;
     let mut open = context.get(&OPEN, &()).unwrap_or_default();
-    let is_seat = motion.electorate == Electorate::Seats && context.seats().key_of(&proposer).is_some();
-    let deposit = if is_seat { 0 } else { active_sender(context).map(|_| context.parameter(&DEPOSIT))? };
+    let is_seat =
+        motion.electorate == Electorate::Seats && context.seats().key_of(&proposer).is_some();
+    let deposit = if is_seat {
+        0
+    } else {
+        active_sender(context).map(|_| context.parameter(&DEPOSIT))?
+    };
     if open.iter().filter(|other| **other == proposer).count() >= MAX_OPEN.0
         || !is_seat && open.len() >= MAX_OPEN.1
     {
@@ -225,7 +261,12 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     }
     proposal.save(context);
     context.put(&LAST_ID, &(), &id);
-    context.schedule_named(Priority::System, Time(until_ms), &id, encode(&Due::Tally(id)));
+    context.schedule_named(
+        Priority::System,
+        Time(until_ms),
+        &id,
+        encode(&Due::Tally(id)),
+    );
     Ok(id)
 }
 
@@ -236,19 +277,31 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
     if proposal.motion.electorate == Electorate::Seats {
         let seats = context.seats();
         let sender = context.sender;
-        let of_member =
-            || candidates(context).into_iter().find(|known| known.member == sender).map(|known| known.key);
+        let of_member = || {
+            candidates(context)
+                .into_iter()
+                .find(|known| known.member == sender)
+                .map(|known| known.key)
+        };
         // Until its new key has the seat, only the member votes for the old one.
         let is_own = |key: &PublicKey| former_owner(context, key) == Some(sender);
-        let key = seats.key_of(&sender).copied().filter(|key| former_owner(context, key).is_none());
-        let key = key.or_else(|| seats.keys.iter().copied().find(is_own)).or_else(of_member);
+        let key = seats
+            .key_of(&sender)
+            .copied()
+            .filter(|key| former_owner(context, key).is_none());
+        let key = key
+            .or_else(|| seats.keys.iter().copied().find(is_own))
+            .or_else(of_member);
         let key = key
             .filter(|key| seats.keys.contains(key) && context.get(&OFFENDERS, key).is_none())
             .ok_or(Error::NoSeat)?;
         proposal.seats.retain(|vote| vote.key != key);
         proposal.seats.push(SeatVote { key, approves });
         proposal.count_seats(context);
-        if context.protocol() >= 4 && proposal.yes >= proposal.needed && proposal.motion.is_protective() {
+        if context.protocol() >= 4
+            && proposal.yes >= proposal.needed
+            && proposal.motion.is_protective()
+        {
             context.cancel_named(Priority::System, Time(proposal.until_ms), &id);
             proposal.until_ms = context.time.0;
             proposal.due_ms = context.time.0;
@@ -258,10 +311,18 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         ensure(polls::find(context, id).is_none(), Error::WrongBallot)?;
         let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
-            let sum = if approved { &mut proposal.yes } else { &mut proposal.no };
+            let sum = if approved {
+                &mut proposal.yes
+            } else {
+                &mut proposal.no
+            };
             *sum = sum.saturating_sub(weight);
         }
-        let sum = if approves { &mut proposal.yes } else { &mut proposal.no };
+        let sum = if approves {
+            &mut proposal.yes
+        } else {
+            &mut proposal.no
+        };
         *sum = add(*sum, weight)?;
         context.put(&BALLOTS, &(id, voter), &(approves, weight));
     }
@@ -284,22 +345,41 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         return Ok(());
     }
     let mut open = context.get(&OPEN, &()).unwrap_or_default();
-    open.swap_remove(open.iter().position(|other| *other == proposal.proposer).ok_or(Code::Malformed)?);
+    open.swap_remove(
+        open.iter()
+            .position(|other| *other == proposal.proposer)
+            .ok_or(Code::Malformed)?,
+    );
     context.put(&OPEN, &(), &open);
     let is_of_seats = proposal.motion.electorate == Electorate::Seats;
     if is_of_seats {
         proposal.count_seats(context);
     }
-    let Proposal { yes, no, needed, .. } = proposal;
+    let Proposal {
+        yes, no, needed, ..
+    } = proposal;
     let poll = polls::find(context, id);
     let turnout = poll.as_ref().map_or(add(yes, no)?, |poll| poll.turnout);
-    let has_turnout = turnout >= if is_of_seats { needed.div_ceil(2) } else { needed };
+    let has_turnout = turnout
+        >= if is_of_seats {
+            needed.div_ceil(2)
+        } else {
+            needed
+        };
     let has_passed = match poll {
         Some(poll) => poll.count(context, id, needed),
-        None => Ok(if is_of_seats { yes >= needed } else { has_turnout && yes > no }),
+        None => Ok(if is_of_seats {
+            yes >= needed
+        } else {
+            has_turnout && yes > no
+        }),
     };
     let pot = context.pot(PROPOSAL_DEPOSITS);
-    let to = if has_turnout || has_passed.is_err() { proposal.proposer } else { treasury() };
+    let to = if has_turnout || has_passed.is_err() {
+        proposal.proposer
+    } else {
+        treasury()
+    };
     pay(context, &pot, &to, listed(context)?, proposal.deposit)?;
     proposal.stage = match has_passed {
         Ok(true) => Stage::Passed,
@@ -345,10 +425,20 @@ pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 pub(super) fn review(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Outcome {
     let proposal = Proposal::load(context, id)?;
     if (proposal.stage, proposal.due_ms) == (Stage::Passed, due_ms) {
-        Proposal { stage: Stage::Failed, ..proposal }.save(context);
-        let failures = if context.protocol() >= 4 { context.get(&FAILED_ACTIONS, &()) } else { None };
-        if let Some(failed) =
-            failures.iter().flatten().rfind(|failed| failed.body == body(GOV_MODULE, &Due::Enact(id)))
+        Proposal {
+            stage: Stage::Failed,
+            ..proposal
+        }
+        .save(context);
+        let failures = if context.protocol() >= 4 {
+            context.get(&FAILED_ACTIONS, &())
+        } else {
+            None
+        };
+        if let Some(failed) = failures
+            .iter()
+            .flatten()
+            .rfind(|failed| failed.body == body(GOV_MODULE, &Due::Enact(id)))
         {
             context.put(&PROPOSAL_FAILURES, &Position(id.into()), &failed.code);
         }
@@ -405,7 +495,15 @@ pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         .ok()
         .filter(|found| found.stage == Stage::Passed)
         .ok_or(Error::NotCancellable)?;
-    context.put(&PROPOSAL_FAILURES, &Position(id.into()), &(Error::ProposalCancelled as u16));
-    Proposal { stage: Stage::Rejected, ..proposal }.save(context);
+    context.put(
+        &PROPOSAL_FAILURES,
+        &Position(id.into()),
+        &(Error::ProposalCancelled as u16),
+    );
+    Proposal {
+        stage: Stage::Rejected,
+        ..proposal
+    }
+    .save(context);
     Ok(())
 }

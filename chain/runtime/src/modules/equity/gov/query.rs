@@ -95,15 +95,24 @@ pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
     let contender = |key: PublicKey| {
         let candidate = all.iter().find(|known| known.key == key);
         let is_own = |member: &AccountId| candidate.is_some_and(|known| known.member == *member);
-        let votes = election.iter().flat_map(|election| &election.votes).find(|(member, _)| is_own(member));
+        let votes = election
+            .iter()
+            .flat_map(|election| &election.votes)
+            .find(|(member, _)| is_own(member));
         Ok(Contender {
             key,
             candidate: candidate.cloned(),
             has_seat: seats.contains(&key),
-            is_running: presence.iter().find(|known| known.key == key).map(|known| known.misses == 0),
+            is_running: presence
+                .iter()
+                .find(|known| known.key == key)
+                .map(|known| known.misses == 0),
             is_offender: state.get(&OFFENDERS, &key)?.is_some(),
             votes: votes.map_or(0, |(_, votes)| *votes),
-            rank: ranking.iter().position(is_own).map(|index| (index as u32).saturating_add(1)),
+            rank: ranking
+                .iter()
+                .position(is_own)
+                .map(|index| (index as u32).saturating_add(1)),
         })
     };
     Ok(Association {
@@ -138,16 +147,26 @@ impl ModuleQuery for Query {
             }
             Self::Polls { from } => {
                 let polls = state.scan(&POLLS, from.into()..=u64::MAX.into(), PROPOSAL_PAGE)?;
-                Response::Polls(polls.into_iter().map(|(id, poll)| (id.0 as u64, poll)).collect())
+                Response::Polls(
+                    polls
+                        .into_iter()
+                        .map(|(id, poll)| (id.0 as u64, poll))
+                        .collect(),
+                )
             }
             Self::Power(member) => {
                 let lock = state.get(&LOCKED, &member)?.unwrap_or_default();
-                let weight = state.get(&VOTERS, &lock.voter(&member))?.map_or(0, |voter| voter.weight);
+                let weight = state
+                    .get(&VOTERS, &lock.voter(&member))?
+                    .map_or(0, |voter| voter.weight);
                 Response::Power(VotingPower { lock, weight })
             }
-            Self::Proposals { from } => {
-                Response::Proposals(page(state, &PROPOSALS, from.into()..=u64::MAX.into(), PROPOSAL_PAGE)?)
-            }
+            Self::Proposals { from } => Response::Proposals(page(
+                state,
+                &PROPOSALS,
+                from.into()..=u64::MAX.into(),
+                PROPOSAL_PAGE,
+            )?),
         })
     }
 }

@@ -4,7 +4,8 @@
 use wmall_rbft::MAX_VALIDATORS;
 
 use super::candidates::{
-    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, former_owner, save_without_retired,
+    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, former_owner,
+    save_without_retired,
 };
 use super::due::Due;
 use super::elections::{self, RANKING, SIZE};
@@ -21,7 +22,8 @@ pub const ROLL_CALL: Table<(), RollCall> = Table::new(GOV_MODULE, "roll-call");
 /// The validators and candidates as of the last roll call that has ended.
 pub const PRESENCE: Table<(), Vec<Presence>> = Table::new(GOV_MODULE, "presence");
 /// The number of roll calls that each validator's account has attended since the last daily reward.
-pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> = Table::new(GOV_MODULE, "attendance");
+pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> =
+    Table::new(GOV_MODULE, "attendance");
 
 /// The number of roll calls in a row that a validator must miss to lose its seat.
 const MAX_MISSES: u32 = 3;
@@ -54,38 +56,81 @@ pub struct Presence {
 /// # Errors
 ///
 /// Returns [`StateError`] if the state cannot be read.
-pub fn unanswered(state: Reader<'_>, key: &PublicKey) -> Result<Option<(u64, Vec<PublicKey>)>, StateError> {
-    let Some(call) = state.get(&ROLL_CALL, &())?.filter(|call| !call.answered.contains(key)) else {
+pub fn unanswered(
+    state: Reader<'_>,
+    key: &PublicKey,
+) -> Result<Option<(u64, Vec<PublicKey>)>, StateError> {
+    let Some(call) = state
+        .get(&ROLL_CALL, &())?
+        .filter(|call| !call.answered.contains(key))
+    else {
         return Ok(None);
     };
-    Ok(Some((call.number, listed(&state.seats()?.keys, &state.get(&CANDIDATES, &())?.unwrap_or_default()))))
+    Ok(Some((
+        call.number,
+        listed(
+            &state.seats()?.keys,
+            &state.get(&CANDIDATES, &())?.unwrap_or_default(),
+        ),
+    )))
 }
 
 /// Returns the validators, and then the other candidates.
 pub(super) fn listed(seats: &[PublicKey], candidates: &[Candidate]) -> Vec<PublicKey> {
-    let others = candidates.iter().map(|candidate| candidate.key).filter(|key| !seats.contains(key));
+    let others = candidates
+        .iter()
+        .map(|candidate| candidate.key)
+        .filter(|key| !seats.contains(key));
     seats.iter().copied().chain(others).collect()
 }
 
 pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
-    context.put(&ROLL_CALL, &(), &RollCall { number, ..RollCall::default() });
+    context.put(
+        &ROLL_CALL,
+        &(),
+        &RollCall {
+            number,
+            ..RollCall::default()
+        },
+    );
     let next = Time(after(context, &INTERVAL));
-    context.schedule_system(context.time.plus(ANSWER_MS).min(next), encode(&Due::CloseRollCall));
+    context.schedule_system(
+        context.time.plus(ANSWER_MS).min(next),
+        encode(&Due::CloseRollCall),
+    );
     context.schedule_system(next, encode(&Due::OpenRollCall(number.saturating_add(1))));
 }
 
-pub(super) fn answer(context: &mut Context<'_, '_>, number: u64, connected: &[PublicKey]) -> Outcome {
+pub(super) fn answer(
+    context: &mut Context<'_, '_>,
+    number: u64,
+    connected: &[PublicKey],
+) -> Outcome {
     let seats = context.seats();
     let own = *seats.key_of(&context.sender).ok_or(Code::NotValidator)?;
-    let call =
-        context.get(&ROLL_CALL, &()).filter(|call| call.number == number && !call.answered.contains(&own));
+    let call = context
+        .get(&ROLL_CALL, &())
+        .filter(|call| call.number == number && !call.answered.contains(&own));
     let mut call = call.ok_or(Error::RollCallAnswered)?;
-    ensure(connected.len() <= MAX_VALIDATORS + MAX_CANDIDATES, Code::OutOfBounds)?;
+    ensure(
+        connected.len() <= MAX_VALIDATORS + MAX_CANDIDATES,
+        Code::OutOfBounds,
+    )?;
     let count = |key: PublicKey| {
-        let before = call.seen.iter().find(|(known, _)| *known == key).map_or(0, |(_, count)| *count);
-        (key, before.saturating_add((key == own || connected.contains(&key)).into()))
+        let before = call
+            .seen
+            .iter()
+            .find(|(known, _)| *known == key)
+            .map_or(0, |(_, count)| *count);
+        (
+            key,
+            before.saturating_add((key == own || connected.contains(&key)).into()),
+        )
     };
-    call.seen = listed(&seats.keys, &candidates(context)).into_iter().map(count).collect();
+    call.seen = listed(&seats.keys, &candidates(context))
+        .into_iter()
+        .map(count)
+        .collect();
     call.answered.push(own);
     context.put(&ROLL_CALL, &(), &call);
     Ok(())
@@ -94,16 +139,33 @@ pub(super) fn answer(context: &mut Context<'_, '_>, number: u64, connected: &[Pu
 /// A node is present if F + 1 validators have seen it, so at least one correct validator has. A validator must also have
 /// answered.
 fn presence(call: &RollCall, seats: &[PublicKey], before: &[Presence], key: PublicKey) -> Presence {
-    let seen = call.seen.iter().find(|(known, _)| *known == key).map_or(0, |(_, count)| usize::from(*count));
-    let is_present = seen > faulty(seats.len()) && (call.answered.contains(&key) || !seats.contains(&key));
-    let misses = before.iter().find(|known| known.key == key).map_or(0, |known| known.misses);
-    Presence { key, misses: if is_present { 0 } else { misses.saturating_add(1) } }
+    let seen = call
+        .seen
+        .iter()
+        .find(|(known, _)| *known == key)
+        .map_or(0, |(_, count)| usize::from(*count));
+    let is_present =
+        seen > faulty(seats.len()) && (call.answered.contains(&key) || !seats.contains(&key));
+    let misses = before
+        .iter()
+        .find(|known| known.key == key)
+        .map_or(0, |known| known.misses);
+    Presence {
+        key,
+        misses: if is_present {
+            0
+        } else {
+            misses.saturating_add(1)
+        },
+    }
 }
 
 fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item = PublicKey>) {
     let mut all = context.get(&ATTENDANCE, &()).unwrap_or_default();
     for key in present.filter(|key| context.get(&OFFENDERS, key).is_none()) {
-        let account = context.get(&NODES, &key).map_or(AccountId::of(&key), |owner| owner.member);
+        let account = context
+            .get(&NODES, &key)
+            .map_or(AccountId::of(&key), |owner| owner.member);
         match all.iter_mut().find(|(known, _)| *known == account) {
             Some((_, calls)) => *calls = calls.saturating_add(1),
             None => all.push((account, 1)),
@@ -124,7 +186,10 @@ fn unseat_rivals(
         Some(Lock::of(context, &member).voter(&member))
     };
     let taken = Vec::from_iter(winners.iter().filter_map(group));
-    for seat in current.iter_mut().filter(|seat| !winners.contains(&seat.key)) {
+    for seat in current
+        .iter_mut()
+        .filter(|seat| !winners.contains(&seat.key))
+    {
         seat.is_unfit |= group(&seat.key).is_some_and(|group| taken.contains(&group));
     }
 }
@@ -141,31 +206,52 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     }
     let all = candidates(context);
     let presence = context.get(&PRESENCE, &()).unwrap_or_default();
-    let misses =
-        |key: &PublicKey| presence.iter().find(|known| known.key == *key).map_or(0, |known| known.misses);
+    let misses = |key: &PublicKey| {
+        presence
+            .iter()
+            .find(|known| known.key == *key)
+            .map_or(0, |known| known.misses)
+    };
     let is_eligible = |candidate: &Candidate| {
         !candidate.is_retiring
-            && context.get(&MEMBERS, &candidate.member).is_some_and(|member| member.status == Status::Active)
+            && context
+                .get(&MEMBERS, &candidate.member)
+                .is_some_and(|member| member.status == Status::Active)
     };
     let incumbent = |key: &PublicKey| {
-        let has_left = all.iter().any(|candidate| candidate.key == *key && !is_eligible(candidate));
+        let has_left = all
+            .iter()
+            .any(|candidate| candidate.key == *key && !is_eligible(candidate));
         let is_unfit = has_left
             || former_owner(context, key).is_some()
             || misses(key) >= MAX_MISSES
             || context.get(&OFFENDERS, key).is_some();
-        Incumbent { key: *key, is_present: misses(key) == 0, is_unfit }
+        Incumbent {
+            key: *key,
+            is_present: misses(key) == 0,
+            is_unfit,
+        }
     };
     let mut current = Vec::from_iter(seats.iter().map(incumbent));
     let ranking = context.get(&RANKING, &());
-    let is_running = |key: &PublicKey| misses(key) < if seats.contains(key) { MAX_MISSES } else { 1 };
-    let ranked =
-        ranking.iter().flatten().filter_map(|member| all.iter().find(|known| known.member == *member));
-    let winners =
-        Vec::from_iter(ranked.filter(|known| is_eligible(known)).map(|known| known.key).filter(is_running));
+    let is_running =
+        |key: &PublicKey| misses(key) < if seats.contains(key) { MAX_MISSES } else { 1 };
+    let ranked = ranking
+        .iter()
+        .flatten()
+        .filter_map(|member| all.iter().find(|known| known.member == *member));
+    let winners = Vec::from_iter(
+        ranked
+            .filter(|known| is_eligible(known))
+            .map(|known| known.key)
+            .filter(is_running),
+    );
     let size = if context.protocol() >= 4 {
         unseat_rivals(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
-        let size = context.get(&SIZE, &()).map_or(ranking.len().max(seats.len()), usize::from);
+        let size = context
+            .get(&SIZE, &())
+            .map_or(ranking.len().max(seats.len()), usize::from);
         let has_challenger = all.iter().any(|known| {
             !ranking.contains(&known.member)
                 && !seats.contains(&known.key)
@@ -174,23 +260,35 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
         });
         context.put(&SIZE, &(), &(size as u8));
         let size = size.min(context.parameter(&SEATS) as usize);
-        let keeping = current.iter().filter(|seat| !seat.is_unfit && !winners.contains(&seat.key)).count();
+        let keeping = current
+            .iter()
+            .filter(|seat| !seat.is_unfit && !winners.contains(&seat.key))
+            .count();
         let vacancies = size.saturating_sub(keeping).saturating_sub(winners.len());
         if vacancies > 0 && has_challenger {
             elections::open_by_election(context, vacancies);
         }
         size
     } else {
-        ranking.map_or(seats.len(), |ranking| ranking.len().min(context.parameter(&SEATS) as usize))
+        ranking.map_or(seats.len(), |ranking| {
+            ranking.len().min(context.parameter(&SEATS) as usize)
+        })
     };
     let successions = Vec::from_iter(seats.iter().filter_map(|old| {
         let member = former_owner(context, old)?;
-        Some(Succession { old: *old, new: all.iter().find(|known| known.member == member)?.key })
+        Some(Succession {
+            old: *old,
+            new: all.iter().find(|known| known.member == member)?.key,
+        })
     }));
-    let Some(keys) = next_seats_once_each(&current, &winners, size.max(MIN_SEATS), &successions) else {
+    let Some(keys) = next_seats_once_each(&current, &winners, size.max(MIN_SEATS), &successions)
+    else {
         return;
     };
-    for newcomer in all.iter().filter(|known| keys.contains(&known.key) && !seats.contains(&known.key)) {
+    for newcomer in all
+        .iter()
+        .filter(|known| keys.contains(&known.key) && !seats.contains(&known.key))
+    {
         context.set_address(&newcomer.key, &newcomer.address);
     }
     // No change is pending, and the set is valid.
@@ -207,12 +305,17 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     if call.answered.len() <= faulty(seats.keys.len()) {
         return;
     }
-    let now = listed(&seats.keys, &all).into_iter().map(|key| presence(&call, &seats.keys, &before, key));
+    let now = listed(&seats.keys, &all)
+        .into_iter()
+        .map(|key| presence(&call, &seats.keys, &before, key));
     let now = Vec::from_iter(now);
     context.put(&PRESENCE, &(), &now);
     record_attendance(
         context,
-        now.iter().take(seats.keys.len()).filter(|seat| seat.misses == 0).map(|seat| seat.key),
+        now.iter()
+            .take(seats.keys.len())
+            .filter(|seat| seat.misses == 0)
+            .map(|seat| seat.key),
     );
     if is_handed_over(context) {
         save_without_retired(context, &seats, all);

@@ -40,13 +40,23 @@ pub(crate) fn next_seats(
         }
     }
     leaving.sort_by_key(|seat| (seat.is_present, !seat.is_unfit));
-    let joining =
-        Vec::from_iter(target.into_iter().filter(|key| current.iter().all(|seat| seat.key != *key)));
+    let joining = Vec::from_iter(
+        target
+            .into_iter()
+            .filter(|key| current.iter().all(|seat| seat.key != *key)),
+    );
     let step = |count: usize| {
-        let kept = current.iter().filter(|seat| !leaving.iter().take(count).any(|gone| gone.key == seat.key));
-        let keys =
-            Vec::from_iter(kept.clone().map(|seat| seat.key).chain(joining.iter().take(count).copied()));
-        let doubtful = keys.len().saturating_sub(kept.filter(|seat| seat.is_present).count());
+        let kept = current
+            .iter()
+            .filter(|seat| !leaving.iter().take(count).any(|gone| gone.key == seat.key));
+        let keys = Vec::from_iter(
+            kept.clone()
+                .map(|seat| seat.key)
+                .chain(joining.iter().take(count).copied()),
+        );
+        let doubtful = keys
+            .len()
+            .saturating_sub(kept.filter(|seat| seat.is_present).count());
         let is_change = keys.iter().ne(current.iter().map(|seat| &seat.key));
         let sizes = MIN_SEATS..=MAX_SEATS.max(current.len());
         (is_change && sizes.contains(&keys.len()) && doubtful <= faulty(keys.len())).then_some(keys)
@@ -69,17 +79,33 @@ pub(super) fn next_seats_once_each(
     successions: &[Succession],
 ) -> Option<Vec<PublicKey>> {
     let has_both = |keys: &[PublicKey]| {
-        successions.iter().any(|pair| keys.contains(&pair.old) && keys.contains(&pair.new))
+        successions
+            .iter()
+            .any(|pair| keys.contains(&pair.old) && keys.contains(&pair.new))
     };
-    let others =
-        Vec::from_iter(winners.iter().copied().filter(|key| successions.iter().all(|pair| pair.new != *key)));
+    let others = Vec::from_iter(
+        winners
+            .iter()
+            .copied()
+            .filter(|key| successions.iter().all(|pair| pair.new != *key)),
+    );
     let exchange = |pair: &Succession| {
-        let keys =
-            Vec::from_iter(current.iter().map(|seat| if seat.key == pair.old { pair.new } else { seat.key }));
+        let keys = Vec::from_iter(current.iter().map(|seat| {
+            if seat.key == pair.old {
+                pair.new
+            } else {
+                seat.key
+            }
+        }));
         next_seats(current, &keys, keys.len())
     };
     next_seats(current, winners, size)
         .filter(|keys| !has_both(keys))
         .or_else(|| next_seats(current, &others, size))
-        .or_else(|| successions.iter().filter(|pair| winners.contains(&pair.new)).find_map(exchange))
+        .or_else(|| {
+            successions
+                .iter()
+                .filter(|pair| winners.contains(&pair.new))
+                .find_map(exchange)
+        })
 }

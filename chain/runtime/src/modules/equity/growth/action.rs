@@ -68,7 +68,11 @@ impl Action for Act {
     }
 
     fn outgoing(&self, _: AssetId) -> u64 {
-        if let Self::Fund { units, .. } = self { *units } else { 0 }
+        if let Self::Fund { units, .. } = self {
+            *units
+        } else {
+            0
+        }
     }
 
     fn electorate(&self) -> Option<Electorate> {

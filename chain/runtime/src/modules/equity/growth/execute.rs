@@ -16,7 +16,9 @@ pub(super) const POT: &str = "rewards";
 
 /// Returns the price at which WMALL is valued: the campaign's, or the market's if that is higher.
 pub(super) fn price(state: &impl Source, campaign: &Campaign, at_ms: u64) -> Read<u64> {
-    Ok(crate::market::reference(state, at_ms)?.map_or(0, |mean| mean.price).max(campaign.price))
+    Ok(crate::market::reference(state, at_ms)?
+        .map_or(0, |mean| mean.price)
+        .max(campaign.price))
 }
 
 /// All rewards together are worth less than what the treasury keeps of the fee after the largest reward for trade. A party
@@ -27,38 +29,69 @@ pub(super) fn reward(
     customer: Option<AccountId>,
     fee: u64,
 ) -> Outcome {
-    let Some((campaign, since_ms)) = context.get(&CAMPAIGN, &()) else { return Ok(()) };
+    let Some((campaign, since_ms)) = context.get(&CAMPAIGN, &()) else {
+        return Ok(());
+    };
     let now_ms = context.time.0;
     let [.., of_treasury] = equity::parts(context, fee);
     // Rounding can give the treasury up to two units more here than the split of a whole period does.
-    let kept =
-        portion(of_treasury.saturating_sub(2), BPS.saturating_sub(context.parameter(&MAX_REBATE)), BPS);
+    let kept = portion(
+        of_treasury.saturating_sub(2),
+        BPS.saturating_sub(context.parameter(&MAX_REBATE)),
+        BPS,
+    );
     let price = price(context, &campaign, now_ms)?;
     // The highest price stays, so that neither a thin market nor wash trades make the rewards larger.
     if price > campaign.price {
         context.put(&CAMPAIGN, &(), &(Campaign { price, ..campaign }, since_ms));
     }
     let worth = Price::new(price, WMALL_DECIMALS, BPS).affordable(kept);
-    let total =
-        portion(worth.unwrap_or(u64::MAX), campaign.rate_after(now_ms.saturating_sub(since_ms)).into(), BPS);
+    let total = portion(
+        worth.unwrap_or(u64::MAX),
+        campaign.rate_after(now_ms.saturating_sub(since_ms)).into(),
+        BPS,
+    );
     let shares = [
         (Some(seller), 35, Pool::Community),
         (customer, 35, Pool::Community),
-        (context.get(&EARNINGS, &seller).and_then(|own| own.community), 10, Pool::Community),
-        (customer.and_then(|customer| context.get(&REFERRERS, &customer)), 20, Pool::Marketing),
+        (
+            context
+                .get(&EARNINGS, &seller)
+                .and_then(|own| own.community),
+            10,
+            Pool::Community,
+        ),
+        (
+            customer.and_then(|customer| context.get(&REFERRERS, &customer)),
+            20,
+            Pool::Marketing,
+        ),
     ];
     for (account, percent, pool) in shares {
         let mut fund = context.get(&FUNDS, &pool).unwrap_or_default();
         let units = portion(total, percent, 100).min(fund.available());
-        let Some(account) = account.filter(|_| units > 0) else { continue };
+        let Some(account) = account.filter(|_| units > 0) else {
+            continue;
+        };
         fund.balance = fund.balance.saturating_sub(units);
         fund.spent = fund.spent.saturating_add(units);
         context.put(&FUNDS, &pool, &fund);
-        context.put(&UNCLAIMED, &(), &context.get(&UNCLAIMED, &()).unwrap_or(0).saturating_add(units));
+        context.put(
+            &UNCLAIMED,
+            &(),
+            &context
+                .get(&UNCLAIMED, &())
+                .unwrap_or(0)
+                .saturating_add(units),
+        );
         Books::update(context, &account, |books| {
             books.claimable = books.claimable.saturating_add(units);
             books.add(
-                if pool == Pool::Community { Heading::ActivityRewards } else { Heading::InvitationRewards },
+                if pool == Pool::Community {
+                    Heading::ActivityRewards
+                } else {
+                    Heading::InvitationRewards
+                },
                 units,
             );
         });
@@ -69,16 +102,39 @@ pub(super) fn reward(
 pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcome {
     ensure(context.sender == council(), Code::NotCouncil)?;
     listed(context)?;
-    require(context, campaign.rate_bps <= 9000, "the rate is at most 90%")?;
+    require(
+        context,
+        campaign.rate_bps <= 9000,
+        "the rate is at most 90%",
+    )?;
     let is_falling = (10_000..=1830 * DAY_MS).contains(&campaign.half_life_ms);
-    require(context, is_falling, "the half-life is between ten seconds and five years")?;
-    require(context, PRICES.contains(&campaign.price), "the price is between 0.000001 and 1000000 POINT")?;
-    for (pool, budget) in [(Pool::Community, campaign.community), (Pool::Marketing, campaign.marketing)] {
-        require(context, budget <= pool.allocation().total(), "a budget is at most its allocation")?;
+    require(
+        context,
+        is_falling,
+        "the half-life is between ten seconds and five years",
+    )?;
+    require(
+        context,
+        PRICES.contains(&campaign.price),
+        "the price is between 0.000001 and 1000000 POINT",
+    )?;
+    for (pool, budget) in [
+        (Pool::Community, campaign.community),
+        (Pool::Marketing, campaign.marketing),
+    ] {
+        require(
+            context,
+            budget <= pool.allocation().total(),
+            "a budget is at most its allocation",
+        )?;
         context.put(
             &FUNDS,
             &pool,
-            &Fund { budget, spent: 0, ..context.get(&FUNDS, &pool).unwrap_or_default() },
+            &Fund {
+                budget,
+                spent: 0,
+                ..context.get(&FUNDS, &pool).unwrap_or_default()
+            },
         );
     }
     let now_ms = context.time.0;
@@ -100,8 +156,21 @@ pub(super) fn fund(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Out
     let fund = own_fund(context, pool)?;
     let beneficiary = context.sender;
     require(context, units > 0, AMOUNT_RULE)?;
-    context.put(&FUNDS, &pool, &Fund { balance: add(fund.balance, units)?, ..fund });
-    pay(context, &beneficiary, &pot(GROWTH_MODULE, POT), asset, units)
+    context.put(
+        &FUNDS,
+        &pool,
+        &Fund {
+            balance: add(fund.balance, units)?,
+            ..fund
+        },
+    );
+    pay(
+        context,
+        &beneficiary,
+        &pot(GROWTH_MODULE, POT),
+        asset,
+        units,
+    )
 }
 
 fn pay_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {
@@ -113,7 +182,14 @@ fn pay_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {
 
 pub(super) fn reclaim(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
     let fund = own_fund(context, pool)?;
-    context.put(&FUNDS, &pool, &Fund { balance: fund.available(), ..fund });
+    context.put(
+        &FUNDS,
+        &pool,
+        &Fund {
+            balance: fund.available(),
+            ..fund
+        },
+    );
     pay_sender(context, fund.balance.saturating_sub(fund.available()))
 }
 
@@ -123,7 +199,14 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
         books.add(Heading::RewardsClaimed, books.claimable);
         std::mem::take(&mut books.claimable)
     });
-    context.put(&UNCLAIMED, &(), &context.get(&UNCLAIMED, &()).unwrap_or(0).saturating_sub(units));
+    context.put(
+        &UNCLAIMED,
+        &(),
+        &context
+            .get(&UNCLAIMED, &())
+            .unwrap_or(0)
+            .saturating_sub(units),
+    );
     pay_sender(context, units)
 }
 
@@ -134,8 +217,13 @@ pub(super) fn accept(context: &mut Context<'_, '_>, referrer: AccountId) -> Outc
         return ensure(known == referrer, Error::HasReferrer);
     }
     context.check_account(&referrer)?;
-    ensure(referrer != sender && context.get(&REFERRERS, &referrer) != Some(sender), Error::OwnInvitation)?;
+    ensure(
+        referrer != sender && context.get(&REFERRERS, &referrer) != Some(sender),
+        Error::OwnInvitation,
+    )?;
     context.put(&REFERRERS, &sender, &referrer);
-    Books::update(context, &referrer, |books| books.invited = books.invited.saturating_add(1));
+    Books::update(context, &referrer, |books| {
+        books.invited = books.invited.saturating_add(1)
+    });
     Ok(())
 }

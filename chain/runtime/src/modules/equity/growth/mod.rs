@@ -42,9 +42,13 @@ impl Module for Growth {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
             Act::Start(campaign) => execute::start(context, campaign),
-            Act::Fund { pool, units, ref reference } => {
-                once(context, reference, &act.body(), |context| execute::fund(context, pool, units))
-            }
+            Act::Fund {
+                pool,
+                units,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                execute::fund(context, pool, units)
+            }),
             Act::Reclaim { pool } => execute::reclaim(context, pool),
             Act::Accept { referrer } => execute::accept(context, referrer),
             Act::Claim => execute::claim(context),
@@ -61,14 +65,20 @@ impl Module for Growth {
             }
             (
                 EXCHANGE_MODULE | RESERVE_MODULE | SETTLEMENT_MODULE | MALL_MODULE | BILLS_MODULE,
-                Request::Fee { seller, customer, units },
+                Request::Fee {
+                    seller,
+                    customer,
+                    units,
+                },
             ) => execute::reward(context, seller, customer, units),
             _ => Err(Fault::Forbidden.into()),
         }
     }
 
     fn broken_invariant(state: Reader<'_>) -> Read<Option<String>> {
-        let Some(asset) = state.get(&WMALL, &())? else { return Ok(None) };
+        let Some(asset) = state.get(&WMALL, &())? else {
+            return Ok(None);
+        };
         let mut owed = state.get(&UNCLAIMED, &())?.unwrap_or(0);
         for pool in [Pool::Community, Pool::Marketing] {
             let fund = state.get(&FUNDS, &pool)?.unwrap_or_default();

@@ -80,8 +80,14 @@ impl ModuleQuery for Query {
                         campaign.rate_after(at_ms.saturating_sub(since_ms))
                     }),
                     price: last.map_or(Ok(0), |(campaign, _)| price(&state, &campaign, at_ms))?,
-                    community: state.get(&FUNDS, &Pool::Community)?.unwrap_or_default().coarse(),
-                    marketing: state.get(&FUNDS, &Pool::Marketing)?.unwrap_or_default().coarse(),
+                    community: state
+                        .get(&FUNDS, &Pool::Community)?
+                        .unwrap_or_default()
+                        .coarse(),
+                    marketing: state
+                        .get(&FUNDS, &Pool::Marketing)?
+                        .unwrap_or_default()
+                        .coarse(),
                 })
             }
             Self::Account(account) => {

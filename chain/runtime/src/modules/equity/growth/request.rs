@@ -7,7 +7,11 @@ use crate::modules::prelude::*;
 #[derive(Encode, Decode)]
 pub(super) enum Request {
     Book(Vec<(AccountId, Heading, u64)>),
-    Fee { seller: AccountId, customer: Option<AccountId>, units: u64 },
+    Fee {
+        seller: AccountId,
+        customer: Option<AccountId>,
+        units: u64,
+    },
 }
 
 /// Adds movements to their accounts' statements.
@@ -33,5 +37,13 @@ pub(crate) fn count_fee(
     if context.protocol() < 4 || units == 0 || context.get(&CAMPAIGN, &()).is_none() {
         return Ok(());
     }
-    call(context, GROWTH_MODULE, &Request::Fee { seller, customer, units })
+    call(
+        context,
+        GROWTH_MODULE,
+        &Request::Fee {
+            seller,
+            customer,
+            units,
+        },
+    )
 }

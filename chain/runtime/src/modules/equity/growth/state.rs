@@ -32,7 +32,9 @@ impl Pool {
 }
 
 /// A pool's units of WMALL.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(rename = "GrowthFund")]
 #[non_exhaustive]
 pub struct Fund {
@@ -50,7 +52,11 @@ pub struct Fund {
 impl Fund {
     /// Returns the fund as of the last whole percent of its budget, because exact figures would reveal single fees.
     pub(super) fn coarse(self) -> Self {
-        let hidden = self.spent.checked_rem(self.budget / 100).filter(|_| self.available() > 0).unwrap_or(0);
+        let hidden = self
+            .spent
+            .checked_rem(self.budget / 100)
+            .filter(|_| self.available() > 0)
+            .unwrap_or(0);
         Self {
             balance: self.balance.saturating_add(hidden),
             spent: self.spent.saturating_sub(hidden),
@@ -86,7 +92,10 @@ pub struct Campaign {
 impl Campaign {
     /// Returns the rate this long after the start. It falls in a straight line within each half-life.
     pub fn rate_after(&self, elapsed_ms: u64) -> u16 {
-        let halvings = elapsed_ms.checked_div(self.half_life_ms).unwrap_or(u64::MAX).min(16);
+        let halvings = elapsed_ms
+            .checked_div(self.half_life_ms)
+            .unwrap_or(u64::MAX)
+            .min(16);
         let rate = u64::from(self.rate_bps) >> halvings;
         let part_ms = elapsed_ms.checked_rem(self.half_life_ms).unwrap_or(0);
         rate.saturating_sub(portion(rate / 2, part_ms, self.half_life_ms)) as u16

@@ -11,7 +11,18 @@ const KEPT: u32 = 24;
 
 /// What a line of a statement sums.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema,
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Encode,
+    Decode,
+    Serialize,
+    Deserialize,
+    JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "StatementHeading")]
@@ -55,12 +66,18 @@ pub struct MonthlyLine {
 impl MonthlyLine {
     /// Returns the sum with its asset.
     pub fn amount(&self) -> Part {
-        if self.heading <= Heading::ReportsBought { in_point(&self.units) } else { in_wmall(&self.units) }
+        if self.heading <= Heading::ReportsBought {
+            in_point(&self.units)
+        } else {
+            in_wmall(&self.units)
+        }
     }
 }
 
 /// An account's movements in a calendar month, in UTC.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[non_exhaustive]
 pub struct MonthlyStatement {
     /// Such as `2026-01`.
@@ -86,10 +103,16 @@ impl Books {
         change: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let now = time::UtcDateTime::from_unix_timestamp((context.time.0 / 1000) as i64);
-        let month = now.map(|now| format!("{}-{:02}", now.year(), u8::from(now.month()))).unwrap_or_default();
+        let month = now
+            .map(|now| format!("{}-{:02}", now.year(), u8::from(now.month())))
+            .unwrap_or_default();
         let mut books = context.get(&BOOKS, account).unwrap_or_default();
         if books.latest.month != month && !books.latest.lines.is_empty() {
-            context.put(&EARLIER, &(*account, books.closed % KEPT), &std::mem::take(&mut books.latest));
+            context.put(
+                &EARLIER,
+                &(*account, books.closed % KEPT),
+                &std::mem::take(&mut books.latest),
+            );
             books.closed = books.closed.saturating_add(1);
         }
         books.latest.month = month;
@@ -105,13 +128,21 @@ impl Books {
                 line.count = line.count.saturating_add(1);
                 line.units = line.units.saturating_add(units);
             }
-            None => lines.push(MonthlyLine { heading, count: 1, units }),
+            None => lines.push(MonthlyLine {
+                heading,
+                count: 1,
+                units,
+            }),
         }
         lines.sort_by_key(|line| line.heading);
     }
 
     /// Returns the statements, newest first.
-    pub(super) fn statements(self, state: Reader<'_>, account: AccountId) -> Read<Vec<MonthlyStatement>> {
+    pub(super) fn statements(
+        self,
+        state: Reader<'_>,
+        account: AccountId,
+    ) -> Read<Vec<MonthlyStatement>> {
         let mut all = vec![self.latest];
         for number in (self.closed.saturating_sub(KEPT)..self.closed).rev() {
             all.extend(state.get(&EARLIER, &(account, number % KEPT))?);

@@ -25,14 +25,23 @@ pub struct Quantity {
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
     /// Places a limit order, and holds its funds. The hold's id is the order's.
-    Place { terms: Terms, valid_for_ms: u64, reference: String },
+    Place {
+        terms: Terms,
+        valid_for_ms: u64,
+        reference: String,
+    },
     /// Cancels what is left of one of the sender's orders.
     Cancel {
         #[serde(with = "Decimal")]
         order: u64,
     },
     /// The sender gives one quantity to `with`, who must sign too, and takes another in return.
-    Swap { with: AccountId, give: Quantity, take: Quantity, reference: String },
+    Swap {
+        with: AccountId,
+        give: Quantity,
+        take: Quantity,
+        reference: String,
+    },
     /// Buys `units` of WMALL from the treasury for at most `limit` units of POINT, or sells them for at least that.
     TradeWithTreasury {
         side: Side,
@@ -56,29 +65,63 @@ impl Act {
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Place { terms, reference, .. } => {
+            Self::Place {
+                terms, reference, ..
+            } => {
                 let amount = amount(&terms.asset, &terms.units);
                 let price = as_price(&terms.price);
                 match terms.side {
-                    Side::Buy => say!("[Offer|Offered] to buy {amount} at {price} or less", amount, price),
-                    Side::Sell => say!("[Offer|Offered] to sell {amount} at {price} or more", amount, price),
+                    Side::Buy => say!(
+                        "[Offer|Offered] to buy {amount} at {price} or less",
+                        amount,
+                        price
+                    ),
+                    Side::Sell => say!(
+                        "[Offer|Offered] to sell {amount} at {price} or more",
+                        amount,
+                        price
+                    ),
                 }
                 .reference(reference)
             }
             Self::Cancel { order } => say!("[Cancel|Cancelled] order {order}", order),
-            Self::Swap { with, give, take, reference } => {
+            Self::Swap {
+                with,
+                give,
+                take,
+                reference,
+            } => {
                 let [give, take] = [give, take].map(|side| amount(&side.asset, &side.units));
-                say!("[Swap|Swapped] {give} for {take} of {with}", give, take, with).reference(reference)
+                say!(
+                    "[Swap|Swapped] {give} for {take} of {with}",
+                    give,
+                    take,
+                    with
+                )
+                .reference(reference)
             }
-            Self::TradeWithTreasury { side, units, limit, reference } => {
+            Self::TradeWithTreasury {
+                side,
+                units,
+                limit,
+                reference,
+            } => {
                 let amount = in_wmall(units);
                 let limit = in_point(limit);
                 match side {
                     Side::Buy => {
-                        say!("[Buy|Bought] {amount} from the treasury for at most {limit}", amount, limit)
+                        say!(
+                            "[Buy|Bought] {amount} from the treasury for at most {limit}",
+                            amount,
+                            limit
+                        )
                     }
                     Side::Sell => {
-                        say!("[Sell|Sold] {amount} to the treasury for at least {limit}", amount, limit)
+                        say!(
+                            "[Sell|Sold] {amount} to the treasury for at least {limit}",
+                            amount,
+                            limit
+                        )
                     }
                 }
                 .reference(reference)
@@ -95,9 +138,11 @@ impl Action for Act {
 
     fn named(self) -> Vec<AccountId> {
         match self {
-            Self::Place { terms, .. } => {
-                terms.commission.map(|commission| commission.broker).into_iter().collect()
-            }
+            Self::Place { terms, .. } => terms
+                .commission
+                .map(|commission| commission.broker)
+                .into_iter()
+                .collect(),
             Self::Swap { with, .. } => vec![with],
             _ => Vec::new(),
         }
@@ -106,13 +151,25 @@ impl Action for Act {
     /// A bid does not name the asset that it pays with, nor the decimals that its cost depends on, so it is not counted.
     fn outgoing(&self, of: AssetId) -> u64 {
         match *self {
-            Self::Place { terms: Terms { asset, side: Side::Sell, units, .. }, .. }
-            | Self::Swap { give: Quantity { asset, units }, .. }
-                if asset == of =>
-            {
-                units
+            Self::Place {
+                terms:
+                    Terms {
+                        asset,
+                        side: Side::Sell,
+                        units,
+                        ..
+                    },
+                ..
             }
-            Self::TradeWithTreasury { side: Side::Buy, limit: units, .. }
+            | Self::Swap {
+                give: Quantity { asset, units },
+                ..
+            } if asset == of => units,
+            Self::TradeWithTreasury {
+                side: Side::Buy,
+                limit: units,
+                ..
+            }
             | Self::TradeWithTreasury { units, .. } => units,
             _ => 0,
         }
@@ -123,15 +180,28 @@ impl Action for Act {
     }
 
     fn cosigner(&self) -> Option<AccountId> {
-        if let Self::Swap { with, .. } = self { Some(*with) } else { None }
+        if let Self::Swap { with, .. } = self {
+            Some(*with)
+        } else {
+            None
+        }
     }
 
     fn is_exit(&self) -> bool {
         matches!(
             self,
             Self::Cancel { .. }
-                | Self::TradeWithTreasury { side: Side::Sell, .. }
-                | Self::Place { terms: Terms { side: Side::Sell, .. }, .. }
+                | Self::TradeWithTreasury {
+                    side: Side::Sell,
+                    ..
+                }
+                | Self::Place {
+                    terms: Terms {
+                        side: Side::Sell,
+                        ..
+                    },
+                    ..
+                }
         )
     }
 }

@@ -19,8 +19,15 @@ fn buyback(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option
     let price = buyback_price(context, asset, pair)?;
     let account = context.pot(BUYBACK);
     let funds = context.holding(&account, point(context).ok()?).balance;
-    let units = Price::new(price, pair.decimals, BPS).affordable(funds).unwrap_or(u64::MAX);
-    (units > 0).then_some(Quote { is_bid: true, price, units, lot: (u64::MAX, [0; 32]) })
+    let units = Price::new(price, pair.decimals, BPS)
+        .affordable(funds)
+        .unwrap_or(u64::MAX);
+    (units > 0).then_some(Quote {
+        is_bid: true,
+        price,
+        units,
+        lot: (u64::MAX, [0; 32]),
+    })
 }
 
 /// Takes what an order gives from its hold, and updates or removes the order.
@@ -36,10 +43,14 @@ fn collect(
     // Each trade rounds a buyer's cost up, so its hold may no longer cover the whole rest.
     let left = context.hold(order.id)?.units.saturating_sub(given);
     if terms.side == Side::Buy && terms.funds(pair.decimals).is_none_or(|funds| funds > left) {
-        let bps = terms.commission.map_or(0, |commission| commission.bps.into());
+        let bps = terms
+            .commission
+            .map_or(0, |commission| commission.bps.into());
         let budget = portion(left, BPS, BPS.saturating_add(bps));
-        terms.units =
-            Price::new(terms.price, pair.decimals, BPS).affordable(budget).unwrap_or(0).min(terms.units);
+        terms.units = Price::new(terms.price, pair.decimals, BPS)
+            .affordable(budget)
+            .unwrap_or(0)
+            .min(terms.units);
     }
     if terms.units == 0 {
         pair.remove(context, &order);
@@ -61,62 +72,131 @@ fn settle(
     let point = point(context)?;
     let clearing = context.pot(CLEARING);
     let buyback = context.pot(BUYBACK);
-    pay(context, &buyback, &clearing, point, price.cost(bought_back).ok_or(Code::Overflow)?)?;
+    pay(
+        context,
+        &buyback,
+        &clearing,
+        point,
+        price.cost(bought_back).ok_or(Code::Overflow)?,
+    )?;
     let mut payments = Vec::new();
     let mut brokerage = BTreeMap::<AccountId, u64>::new();
     for (order, units) in trades {
         let is_bid = order.terms.side == Side::Buy;
-        let value = if is_bid { price.cost(units) } else { price.proceeds(units) }.ok_or(Code::Overflow)?;
+        let value = if is_bid {
+            price.cost(units)
+        } else {
+            price.proceeds(units)
+        }
+        .ok_or(Code::Overflow)?;
         let commission = order.terms.commission_on(value);
-        collect(context, pair, order, units, if is_bid { add(value, commission)? } else { units })?;
+        collect(
+            context,
+            pair,
+            order,
+            units,
+            if is_bid {
+                add(value, commission)?
+            } else {
+                units
+            },
+        )?;
         payments.push(if is_bid {
             (order.owner, asset, units)
         } else {
             (order.owner, point, value.saturating_sub(commission))
         });
-        payments.extend(order.terms.commission.map(|terms| (terms.broker, point, commission)));
+        payments.extend(
+            order
+                .terms
+                .commission
+                .map(|terms| (terms.broker, point, commission)),
+        );
         if let Some(terms) = order.terms.commission {
             let sum = brokerage.entry(terms.broker).or_default();
             *sum = sum.saturating_add(commission);
         }
     }
-    payments.into_iter().try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
+    payments
+        .into_iter()
+        .try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
     // A full auction leaves too little work to write the statements itself.
     if context.protocol() >= 4 && !brokerage.is_empty() {
-        context.schedule(context.time, encode(&Due::Brokerage(brokerage.into_iter().collect())));
+        context.schedule(
+            context.time,
+            encode(&Due::Brokerage(brokerage.into_iter().collect())),
+        );
     }
     if bought_back > 0 {
         context.burn(&clearing, asset, bought_back)?;
     }
     // Costs round up and proceeds down, which leaves less than a unit per order.
-    pay(context, &clearing, &pot(EQUITY_MODULE, INCOME), point, context.holding(&clearing, point).balance)
+    pay(
+        context,
+        &clearing,
+        &pot(EQUITY_MODULE, INCOME),
+        point,
+        context.holding(&clearing, point).balance,
+    )
 }
 
 pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
-    let mut pair = Pair { auction_ms: None, ..Pair::load(context, asset)? };
-    let sides = [Side::Buy, Side::Sell].map(|side| context.scan(&ORDERS, side_of(asset, side), MAX_SIDE));
-    let open =
-        sides.into_iter().flatten().map(|(_, order)| order).filter(|order| {
+    let mut pair = Pair {
+        auction_ms: None,
+        ..Pair::load(context, asset)?
+    };
+    let sides =
+        [Side::Buy, Side::Sell].map(|side| context.scan(&ORDERS, side_of(asset, side), MAX_SIDE));
+    let open = sides
+        .into_iter()
+        .flatten()
+        .map(|(_, order)| order)
+        .filter(|order| {
             context.time.0 < order.until_ms && !crate::members::is_frozen(context, &order.owner)
         });
     let orders = Vec::from_iter(open);
     let quote = |order: &Order| {
         let terms = order.terms;
-        Quote { is_bid: terms.side == Side::Buy, price: terms.price, units: terms.units, lot: order.lot() }
+        Quote {
+            is_bid: terms.side == Side::Buy,
+            price: terms.price,
+            units: terms.units,
+            lot: order.lot(),
+        }
     };
-    let quotes = Vec::from_iter(orders.iter().map(quote).chain(buyback(context, asset, &pair)));
+    let quotes = Vec::from_iter(
+        orders
+            .iter()
+            .map(quote)
+            .chain(buyback(context, asset, &pair)),
+    );
     if let Some((price, fills)) = clear(&quotes, context.protocol()) {
         let bought_back = fills.get(orders.len()).copied().unwrap_or(0);
-        let trades = Vec::from_iter(orders.into_iter().zip(fills).filter(|(_, units)| *units > 0));
-        let sales = trades.iter().filter(|(order, _)| order.terms.side == Side::Sell);
+        let trades = Vec::from_iter(
+            orders
+                .into_iter()
+                .zip(fills)
+                .filter(|(_, units)| *units > 0),
+        );
+        let sales = trades
+            .iter()
+            .filter(|(order, _)| order.terms.side == Side::Sell);
         let units = sales.map(|(_, units)| *units).fold(0, u64::saturating_add);
         let unit_price = Price::new(price, pair.decimals, BPS);
         settle(context, asset, &mut pair, unit_price, trades, bought_back)?;
-        let auction = Auction { time_ms: context.time.0, price, units };
+        let auction = Auction {
+            time_ms: context.time.0,
+            price,
+            units,
+        };
         if context.protocol() >= 4 && context.get(&WMALL, &()) == Some(asset) {
             super::treasury::count(context, &auction);
         }
-        context.put(&AUCTIONS, &position(asset.0, pair.auctions.into()), &auction);
+        context.put(
+            &AUCTIONS,
+            &position(asset.0, pair.auctions.into()),
+            &auction,
+        );
         if let Some(old) = pair.auctions.checked_sub(KEPT) {
             context.delete(&AUCTIONS, &position(asset.0, old.into()));
         }

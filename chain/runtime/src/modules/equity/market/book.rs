@@ -128,7 +128,8 @@ pub(super) fn side_of(asset: AssetId, side: Side) -> RangeInclusive<u128> {
 impl Terms {
     /// Returns the broker's part of `point` units of POINT.
     pub(super) fn commission_on(&self, point: u64) -> u64 {
-        self.commission.map_or(0, |commission| portion(point, commission.bps.into(), BPS))
+        self.commission
+            .map_or(0, |commission| portion(point, commission.bps.into(), BPS))
     }
 
     /// Returns the POINT that a bid must hold.
@@ -149,7 +150,14 @@ impl Order {
 
     /// The order with the highest rank is the first to leave a full book.
     fn rank(&self) -> impl Ord + use<> {
-        (if self.terms.side == Side::Buy { !self.terms.price } else { self.terms.price }, self.lot())
+        (
+            if self.terms.side == Side::Buy {
+                !self.terms.price
+            } else {
+                self.terms.price
+            },
+            self.lot(),
+        )
     }
 }
 
@@ -162,20 +170,33 @@ impl Pair {
         let is_traded = context.get(&WMALL, &()) == Some(asset)
             || context.get(&MERCHANTS, &Position(asset.0.into())).is_some();
         Ok(Self {
-            decimals: context.asset(asset).filter(|_| is_traded).ok_or(Error::NotTraded)?.decimals,
+            decimals: context
+                .asset(asset)
+                .filter(|_| is_traded)
+                .ok_or(Error::NotTraded)?
+                .decimals,
             ..Self::default()
         })
     }
 
     fn count(&mut self, side: Side) -> &mut u16 {
-        if side == Side::Buy { &mut self.bids } else { &mut self.asks }
+        if side == Side::Buy {
+            &mut self.bids
+        } else {
+            &mut self.asks
+        }
     }
 
     /// Schedules the next auction, unless one is scheduled. Its time does not depend on who asks first in a block.
     pub(super) fn call_auction(&mut self, context: &mut Context<'_, '_>, asset: AssetId) {
         if self.auction_ms.is_none_or(|at_ms| at_ms <= context.time.0) {
             let interval = context.parameter(&INTERVAL).saturating_mul(1000);
-            let at_ms = context.time.plus(1).0.checked_next_multiple_of(interval).unwrap_or(u64::MAX);
+            let at_ms = context
+                .time
+                .plus(1)
+                .0
+                .checked_next_multiple_of(interval)
+                .unwrap_or(u64::MAX);
             context.schedule_system(Time(at_ms), encode(&Due::Auction(asset)));
             self.auction_ms = Some(at_ms);
         }
@@ -192,40 +213,78 @@ impl Pair {
     /// Removes an order, and returns its funds. The ledger returns those of an order that has expired.
     fn withdraw(&mut self, context: &mut Context<'_, '_>, order: &Order) -> Outcome {
         self.remove(context, order);
-        if context.time.0 < order.until_ms { Ok(context.void(order.id)?) } else { Ok(()) }
+        if context.time.0 < order.until_ms {
+            Ok(context.void(order.id)?)
+        } else {
+            Ok(())
+        }
     }
 }
 
 fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_ms: u64) -> Outcome {
-    require(context, PRICES.contains(&terms.price), "a price is between 0.000001 and 1000000 POINT")?;
-    let [max_s, min, max_bps] = [MAX_LIFE, MIN_VALUE, MAX_COMMISSION].map(|limit| context.parameter(&limit));
+    require(
+        context,
+        PRICES.contains(&terms.price),
+        "a price is between 0.000001 and 1000000 POINT",
+    )?;
+    let [max_s, min, max_bps] =
+        [MAX_LIFE, MIN_VALUE, MAX_COMMISSION].map(|limit| context.parameter(&limit));
     let rule = format!("an order is valid for 1 ms to {max_s} s (market.max_order_s)");
-    require(context, (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms), &rule)?;
-    let value = Price::new(terms.price, decimals, BPS).proceeds(terms.units).ok_or(Code::Overflow)?;
-    let rule = format!("an order must be worth at least {} (market.min_order)", in_point(&min));
+    require(
+        context,
+        (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms),
+        &rule,
+    )?;
+    let value = Price::new(terms.price, decimals, BPS)
+        .proceeds(terms.units)
+        .ok_or(Code::Overflow)?;
+    let rule = format!(
+        "an order must be worth at least {} (market.min_order)",
+        in_point(&min)
+    );
     require(context, value >= min, &rule)?;
-    let Some(Commission { broker, bps }) = terms.commission else { return Ok(()) };
+    let Some(Commission { broker, bps }) = terms.commission else {
+        return Ok(());
+    };
     if let Err(failure) = members::active(context, &broker, Role::Broker) {
-        return Err(context.reject(failure, "the broker must be an active member with the role `broker`"));
+        return Err(context.reject(
+            failure,
+            "the broker must be an active member with the role `broker`",
+        ));
     }
-    let rule = format!("a commission is at most {max_bps} basis points (market.max_commission_bps)");
+    let rule =
+        format!("a commission is at most {max_bps} basis points (market.max_commission_bps)");
     require(context, u64::from(bps) <= max_bps, &rule)
 }
 
 /// Makes room on a full side, so that worthless orders cannot block it. The new order must be better and at least as
 /// large as the one that leaves, and must take part in the next auction, so that it cannot empty the book for free.
 fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
-    order.firm_ms = pair.auction_ms.filter(|at_ms| *at_ms < order.until_ms).ok_or(Error::BookFull)?;
+    order.firm_ms = pair
+        .auction_ms
+        .filter(|at_ms| *at_ms < order.until_ms)
+        .ok_or(Error::BookFull)?;
     // Before protocol 4, an order displaces only one that is no larger.
-    let held =
-        |terms: &Terms| if terms.side == Side::Buy { terms.funds(pair.decimals) } else { Some(terms.units) };
-    let all = context.scan(&ORDERS, side_of(order.terms.asset, order.terms.side), MAX_SIDE);
+    let held = |terms: &Terms| {
+        if terms.side == Side::Buy {
+            terms.funds(pair.decimals)
+        } else {
+            Some(terms.units)
+        }
+    };
+    let all = context.scan(
+        &ORDERS,
+        side_of(order.terms.asset, order.terms.side),
+        MAX_SIDE,
+    );
     let smaller = all
         .into_iter()
         .map(|(_, other)| other)
         .filter(|other| context.protocol() >= 4 || held(&other.terms) <= held(&order.terms));
-    let worst =
-        smaller.max_by_key(Order::rank).filter(|worst| worst.rank() > order.rank()).ok_or(Error::BookFull)?;
+    let worst = smaller
+        .max_by_key(Order::rank)
+        .filter(|worst| worst.rank() > order.rank())
+        .ok_or(Error::BookFull)?;
     pair.withdraw(context, &worst)
 }
 
@@ -235,7 +294,10 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
     check(context, &terms, pair.decimals, valid_for_ms)?;
     let is_maker = members::active(context, &owner, Role::MarketMaker).is_ok();
     let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
-    ensure(context.scan(&OWN_ORDERS, orders_of(&owner), max).len() != max, Error::TooManyOrders)?;
+    ensure(
+        context.scan(&OWN_ORDERS, orders_of(&owner), max).len() != max,
+        Error::TooManyOrders,
+    )?;
     let point = point(context)?;
     let until_ms = add(context.time.0, valid_for_ms)?;
     let (asset, units) = match terms.side {
@@ -243,17 +305,36 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
         Side::Sell => (terms.asset, terms.units),
     };
     let payee = context.pot(CLEARING);
-    let id = context.place_hold(HoldTerms { payer: owner, payee, asset, units, until_ms })?;
+    let id = context.place_hold(HoldTerms {
+        payer: owner,
+        payee,
+        asset,
+        units,
+        until_ms,
+    })?;
     let height = context.sequence.0;
     let transaction = context.id;
-    let mut order = Order { id, owner, terms, until_ms, firm_ms: 0, height, transaction };
+    let mut order = Order {
+        id,
+        owner,
+        terms,
+        until_ms,
+        firm_ms: 0,
+        height,
+        transaction,
+    };
     pair.call_auction(context, terms.asset);
     if usize::from(*pair.count(terms.side)) >= MAX_SIDE {
         displace(context, &mut pair, &mut order)?;
     }
     context.put(&OWN_ORDERS, &own_place(&owner, id), &order.position().0);
     context.put(&ORDERS, &order.position(), &order);
-    context.schedule_named(Priority::User, Time(until_ms), &id, encode(&Due::Expire(order.position().0)));
+    context.schedule_named(
+        Priority::User,
+        Time(until_ms),
+        &id,
+        encode(&Due::Expire(order.position().0)),
+    );
     *pair.count(terms.side) = pair.count(terms.side).saturating_add(1);
     context.put(&PAIRS, &terms.asset, &pair);
     Ok(())
@@ -261,7 +342,9 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
 
 /// Withdraws the order at a position, if it is still open.
 pub(super) fn withdraw_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
-    let Some(order) = context.get(&ORDERS, &Position(at)) else { return Ok(()) };
+    let Some(order) = context.get(&ORDERS, &Position(at)) else {
+        return Ok(());
+    };
     let mut pair = Pair::load(context, order.terms.asset)?;
     pair.withdraw(context, &order)?;
     context.put(&PAIRS, &order.terms.asset, &pair);
@@ -269,8 +352,12 @@ pub(super) fn withdraw_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
 }
 
 pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
-    let at = context.get(&OWN_ORDERS, &own_place(&context.sender, id)).filter(|at| *at as u64 == id);
-    let order = at.and_then(|at| context.get(&ORDERS, &Position(at))).ok_or(Error::UnknownMarketOrder)?;
+    let at = context
+        .get(&OWN_ORDERS, &own_place(&context.sender, id))
+        .filter(|at| *at as u64 == id);
+    let order = at
+        .and_then(|at| context.get(&ORDERS, &Position(at)))
+        .ok_or(Error::UnknownMarketOrder)?;
     if context.time.0 < order.firm_ms {
         Err(Error::OrderIsFirm.into())
     } else {

@@ -20,7 +20,10 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
     let mut by_price = Vec::from_iter(quotes);
     by_price.sort_by_key(|quote| quote.price);
     let total = |quotes: &[&Quote], is_bid: bool| {
-        sum(quotes.iter().filter(|quote| quote.is_bid == is_bid).map(|quote| quote.units))
+        sum(quotes
+            .iter()
+            .filter(|quote| quote.is_bid == is_bid)
+            .map(|quote| quote.units))
     };
     let mut demand = total(&by_price, true);
     let mut supply = 0u128;
@@ -34,7 +37,11 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
         ));
         demand = demand.saturating_sub(total(level, true));
     }
-    let best = levels.iter().map(|(_, merit, _)| *merit).max().filter(|(units, _)| *units > 0)?;
+    let best = levels
+        .iter()
+        .map(|(_, merit, _)| *merit)
+        .max()
+        .filter(|(units, _)| *units > 0)?;
     levels.retain(|(_, merit, _)| *merit == best);
     let (lowest, _, surplus_below) = *levels.first()?;
     let (highest, _, surplus_above) = *levels.last()?;
@@ -53,8 +60,12 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
     let (price, volume) = price_of(quotes, protocol)?;
     let mut fills = vec![0u64; quotes.len()];
     for is_bid in [true, false] {
-        let mut side =
-            Vec::from_iter(quotes.iter().zip(&mut fills).filter(|(quote, _)| quote.is_bid == is_bid));
+        let mut side = Vec::from_iter(
+            quotes
+                .iter()
+                .zip(&mut fills)
+                .filter(|(quote, _)| quote.is_bid == is_bid),
+        );
         side.sort_by_key(|(quote, _)| (if is_bid { !quote.price } else { quote.price }, quote.lot));
         // The asks are funded, so the volume is within an asset's supply.
         let mut rest = u128::from(u64::try_from(volume).ok()?);
@@ -62,11 +73,16 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
             let offered = sum(level.iter().map(|(quote, _)| quote.units));
             let traded = offered.min(rest);
             for (quote, fill) in level.iter_mut() {
-                **fill = traded.saturating_mul(quote.units.into()).checked_div(offered).unwrap_or(0) as u64;
+                **fill = traded
+                    .saturating_mul(quote.units.into())
+                    .checked_div(offered)
+                    .unwrap_or(0) as u64;
             }
             let left_over = traded.saturating_sub(sum(level.iter().map(|(_, fill)| **fill)));
-            for (_, fill) in
-                level.iter_mut().filter(|(quote, fill)| **fill < quote.units).take(left_over as usize)
+            for (_, fill) in level
+                .iter_mut()
+                .filter(|(quote, fill)| **fill < quote.units)
+                .take(left_over as usize)
             {
                 **fill = fill.saturating_add(1);
             }

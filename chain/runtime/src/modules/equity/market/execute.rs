@@ -13,7 +13,11 @@ pub(super) fn swap(
 ) -> Outcome {
     let sender = context.sender;
     require(context, give.units > 0 && take.units > 0, AMOUNT_RULE)?;
-    require(context, with != sender && give.asset != take.asset, "a swap needs two accounts and two assets")?;
+    require(
+        context,
+        with != sender && give.asset != take.asset,
+        "a swap needs two accounts and two assets",
+    )?;
     // A sponsor may not have read the action, and its key may also sign for other accounts.
     if context.fee_payer().is_some_and(|payer| payer != sender) || !context.acts_for(&with) {
         return Err(Error::SwapNotSigned.into());

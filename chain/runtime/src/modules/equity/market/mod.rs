@@ -47,20 +47,37 @@ impl Module for Market {
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
         // A retry gets a new quote, so the limit is not part of what the reference stands for.
-        let limit =
-            if let Act::TradeWithTreasury { limit, .. } = &mut act { std::mem::take(limit) } else { 0 };
+        let limit = if let Act::TradeWithTreasury { limit, .. } = &mut act {
+            std::mem::take(limit)
+        } else {
+            0
+        };
         let body = act.body();
         match act {
-            Act::Place { terms, valid_for_ms, reference } => {
-                once(context, &reference, &body, |context| book::place(context, terms, valid_for_ms))
-            }
+            Act::Place {
+                terms,
+                valid_for_ms,
+                reference,
+            } => once(context, &reference, &body, |context| {
+                book::place(context, terms, valid_for_ms)
+            }),
             Act::Cancel { order } => book::cancel(context, order),
-            Act::Swap { with, give, take, reference } => {
-                once(context, &reference, &body, |context| swap(context, with, give, take))
-            }
-            Act::TradeWithTreasury { side, units, reference, .. } => {
-                once(context, &reference, &body, |context| treasury::trade(context, side, units, limit))
-            }
+            Act::Swap {
+                with,
+                give,
+                take,
+                reference,
+            } => once(context, &reference, &body, |context| {
+                swap(context, with, give, take)
+            }),
+            Act::TradeWithTreasury {
+                side,
+                units,
+                reference,
+                ..
+            } => once(context, &reference, &body, |context| {
+                treasury::trade(context, side, units, limit)
+            }),
             Act::SetOffer(_) if context.sender != council() => Err(Code::NotCouncil.into()),
             Act::SetOffer(offer) => {
                 let is_valid = PRICES.contains(&offer.floor) && PRICES.contains(&offer.ceiling);
@@ -81,7 +98,8 @@ impl Module for Market {
             Due::Expire(at) => book::withdraw_at(context, at),
             Due::Brokerage(all) => growth::book(
                 context,
-                all.into_iter().map(|(broker, units)| (broker, Heading::Brokerage, units)),
+                all.into_iter()
+                    .map(|(broker, units)| (broker, Heading::Brokerage, units)),
             ),
         }
     }
@@ -110,13 +128,20 @@ impl Module for Market {
             };
             *count = count.wrapping_sub(1);
             // The ledger releases the hold of an expired order just before the order is removed.
-            let is_funded =
-                state.get(&HOLDS, &Position(id.into()))?.is_none_or(|hold| Some(hold.terms.units) >= needed);
-            if !is_funded || state.get(&OWN_ORDERS, &own_place(&order.owner, id))? != Some(order.position().0)
+            let is_funded = state
+                .get(&HOLDS, &Position(id.into()))?
+                .is_none_or(|hold| Some(hold.terms.units) >= needed);
+            if !is_funded
+                || state.get(&OWN_ORDERS, &own_place(&order.owner, id))? != Some(order.position().0)
             {
-                return Ok(Some(format!("order {id} is not funded, or not listed for its owner")));
+                return Ok(Some(format!(
+                    "order {id} is not funded, or not listed for its owner"
+                )));
             }
         }
-        Ok(counts.values().any(|left| *left != (0, 0)).then(|| "a book's count of orders is wrong".into()))
+        Ok(counts
+            .values()
+            .any(|left| *left != (0, 0))
+            .then(|| "a book's count of orders is wrong".into()))
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::book::{MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_of};
+use super::book::{
+    MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_of,
+};
 use super::parameters::MARGIN;
 use super::treasury::{self, AUCTIONS, Auction, OFFER, USED};
 use crate::exchange::Price;
@@ -82,28 +84,55 @@ pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError
         bids: levels(Side::Buy)?.rev().collect(),
         asks: levels(Side::Sell)?.collect(),
         auction_ms: pair.auction_ms,
-        auctions: page(state, &AUCTIONS, treasury::last(asset, &pair, PAGE as u64), PAGE)?,
+        auctions: page(
+            state,
+            &AUCTIONS,
+            treasury::last(asset, &pair, PAGE as u64),
+            PAGE,
+        )?,
     })
 }
 
 fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQuote, StateError> {
     let Some((asset, offer)) = state.get(&WMALL, &())?.zip(state.get(&OFFER, &())?) else {
-        return Ok(TreasuryQuote { price: None, left_today: 0 });
+        return Ok(TreasuryQuote {
+            price: None,
+            left_today: 0,
+        });
     };
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
     let recent = match state.protocol()?.0 {
         4.. => Vec::from_iter(treasury::reference(&state, at_ms)?),
-        _ => page(state, &AUCTIONS, treasury::last(asset, &pair, treasury::RECENT), PAGE)?,
+        _ => page(
+            state,
+            &AUCTIONS,
+            treasury::last(asset, &pair, treasury::RECENT),
+            PAGE,
+        )?,
     };
-    let used = state.get(&USED, &side)?.filter(|(day, _)| *day == at_ms / DAY_MS).map_or(0, |(_, used)| used);
+    let used = state
+        .get(&USED, &side)?
+        .filter(|(day, _)| *day == at_ms / DAY_MS)
+        .map_or(0, |(_, used)| used);
     let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);
-    let given = if side == Side::Buy { Some(asset) } else { state.get(&POINT, &())? };
-    let funds = given.map_or(Ok(0), |given| balance(state, &crate::wmall::treasury(), given))? as u64;
+    let given = if side == Side::Buy {
+        Some(asset)
+    } else {
+        state.get(&POINT, &())?
+    };
+    let funds = given.map_or(Ok(0), |given| {
+        balance(state, &crate::wmall::treasury(), given)
+    })? as u64;
     let covered = match price.filter(|_| side == Side::Sell) {
-        Some(price) => Price::new(price, WMALL_DECIMALS, BPS).affordable(funds).unwrap_or(u64::MAX),
+        Some(price) => Price::new(price, WMALL_DECIMALS, BPS)
+            .affordable(funds)
+            .unwrap_or(u64::MAX),
         None => funds,
     };
-    Ok(TreasuryQuote { price, left_today: offer.limit(side).saturating_sub(used).min(covered) })
+    Ok(TreasuryQuote {
+        price,
+        left_today: offer.limit(side).saturating_sub(used).min(covered),
+    })
 }
 
 impl ModuleQuery for Query {
@@ -121,10 +150,14 @@ impl ModuleQuery for Query {
             Self::Book(asset) => Response::Book(book(state, asset)?),
             Self::Orders(account) => {
                 let own = page(state, &OWN_ORDERS, orders_of(&account), MAX_ORDERS.1)?;
-                let orders = own.into_iter().filter_map(|at| state.get(&ORDERS, &Position(at)).transpose());
+                let orders = own
+                    .into_iter()
+                    .filter_map(|at| state.get(&ORDERS, &Position(at)).transpose());
                 Response::Orders(orders.collect::<Result<_, _>>()?)
             }
-            Self::Treasury { side, at_ms } => Response::Treasury(treasury_quote(state, side, at_ms)?),
+            Self::Treasury { side, at_ms } => {
+                Response::Treasury(treasury_quote(state, side, at_ms)?)
+            }
         })
     }
 }

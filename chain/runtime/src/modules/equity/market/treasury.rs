@@ -17,7 +17,8 @@ pub const OFFER: Table<(), Offer> = Table::new(MARKET_MODULE, "offer");
 /// For each side of the offer, the day of its last use and the units traded on that day.
 pub(super) const USED: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
 /// The sums of price times units, and of units, that WMALL traded in each recent hour. Needs protocol 4.
-const HOURS: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> = Table::new(MARKET_MODULE, "hours");
+const HOURS: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> =
+    Table::new(MARKET_MODULE, "hours");
 const HOUR_MS: u64 = 3_600_000;
 
 /// The number of auctions whose prices count as recent.
@@ -66,17 +67,33 @@ pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
     let (value, units) = hours.entry(auction.time_ms / HOUR_MS).or_default();
     *value = value.saturating_add(u128::from(auction.price).saturating_mul(auction.units.into()));
     *units = units.saturating_add(auction.units);
-    context.put(&HOURS, &(), &hours.split_off(&(auction.time_ms.saturating_sub(DAY_MS) / HOUR_MS)));
+    context.put(
+        &HOURS,
+        &(),
+        &hours.split_off(&(auction.time_ms.saturating_sub(DAY_MS) / HOUR_MS)),
+    );
 }
 
 /// Returns the mean price of WMALL over the last day, weighted by volume, if the volume is large enough. From protocol 4
 /// on, it stands for the recent auctions.
 pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction>> {
-    let hours =
-        state.entry(&HOURS, &())?.unwrap_or_default().split_off(&(now_ms.saturating_sub(DAY_MS) / HOUR_MS));
-    let units = hours.values().map(|(_, units)| *units).fold(0, u64::saturating_add);
-    let value = hours.values().map(|(value, _)| *value).fold(0, u128::saturating_add);
-    let mean = Auction { time_ms: now_ms, price: value.checked_div(units.into()).unwrap_or(0) as u64, units };
+    let hours = state
+        .entry(&HOURS, &())?
+        .unwrap_or_default()
+        .split_off(&(now_ms.saturating_sub(DAY_MS) / HOUR_MS));
+    let units = hours
+        .values()
+        .map(|(_, units)| *units)
+        .fold(0, u64::saturating_add);
+    let value = hours
+        .values()
+        .map(|(value, _)| *value)
+        .fold(0, u128::saturating_add);
+    let mean = Auction {
+        time_ms: now_ms,
+        price: value.checked_div(units.into()).unwrap_or(0) as u64,
+        units,
+    };
     Ok((units >= state.value(&MIN_VOLUME)?).then_some(mean))
 }
 
@@ -99,23 +116,40 @@ impl Offer {
     /// Returns the price at which a holder can buy from the treasury or sell to it. It takes the recent price that is
     /// worst for the holder, so that a single manipulated auction gains nothing. There is none after a day without
     /// a trade.
-    pub(super) fn price(&self, side: Side, recent: &[Auction], now_ms: u64, margin_bps: u64) -> Option<u64> {
-        recent.last().filter(|last| now_ms.saturating_sub(last.time_ms) <= DAY_MS)?;
+    pub(super) fn price(
+        &self,
+        side: Side,
+        recent: &[Auction],
+        now_ms: u64,
+        margin_bps: u64,
+    ) -> Option<u64> {
+        recent
+            .last()
+            .filter(|last| now_ms.saturating_sub(last.time_ms) <= DAY_MS)?;
         let prices = recent.iter().map(|auction| auction.price);
         Some(match side {
             Side::Buy => raised(prices.max()?, margin_bps).max(self.floor),
-            Side::Sell => portion(prices.min()?, BPS.saturating_sub(margin_bps), BPS).min(self.ceiling),
+            Side::Sell => {
+                portion(prices.min()?, BPS.saturating_sub(margin_bps), BPS).min(self.ceiling)
+            }
         })
     }
 
     pub(super) fn limit(&self, side: Side) -> u64 {
-        if side == Side::Buy { self.subscription_limit } else { self.redemption_limit }
+        if side == Side::Buy {
+            self.subscription_limit
+        } else {
+            self.redemption_limit
+        }
     }
 }
 
 /// Returns the buyback's limit price. There is none before the first trade.
 pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<u64> {
-    let lowest = recent(context, asset, pair).iter().map(|auction| auction.price).min()?;
+    let lowest = recent(context, asset, pair)
+        .iter()
+        .map(|auction| auction.price)
+        .min()?;
     let price = raised(lowest, context.parameter(&MARGIN));
     match context.get(&OFFER, &()) {
         Some(offer) => Some(price.min(offer.ceiling)),
@@ -130,27 +164,48 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
     let holder = context.sender;
     let offer = context.get(&OFFER, &()).ok_or(Error::NoOffer)?;
     let recent = recent(context, wmall, &Pair::load(context, wmall)?);
-    let price =
-        offer.price(side, &recent, context.time.0, context.parameter(&MARGIN)).ok_or(Error::NoOffer)?;
+    let price = offer
+        .price(side, &recent, context.time.0, context.parameter(&MARGIN))
+        .ok_or(Error::NoOffer)?;
     let (mut day, mut used) = context.get(&USED, &side).unwrap_or_default();
-    if !count_today(&mut day, &mut used, context.time.0, units, offer.limit(side)) {
+    if !count_today(
+        &mut day,
+        &mut used,
+        context.time.0,
+        units,
+        offer.limit(side),
+    ) {
         return Err(Error::OfferExhausted.into());
     }
     context.put(&USED, &side, &(day, used));
     let price = Price::new(price, WMALL_DECIMALS, BPS);
-    let value =
-        if side == Side::Buy { price.cost(units) } else { price.proceeds(units) }.ok_or(Code::Overflow)?;
-    within_limit(if side == Side::Buy { value <= limit } else { value >= limit })?;
+    let value = if side == Side::Buy {
+        price.cost(units)
+    } else {
+        price.proceeds(units)
+    }
+    .ok_or(Code::Overflow)?;
+    within_limit(if side == Side::Buy {
+        value <= limit
+    } else {
+        value >= limit
+    })?;
     let ((given, paid), (asset, units)) = match side {
         _ if value == 0 => return Err(crate::exchange::Error::TradeTooSmall.into()),
         Side::Buy => ((point, value), (wmall, units)),
         Side::Sell => ((wmall, units), (point, value)),
     };
     if context.holding(&treasury(), asset).balance < units {
-        return Err(
-            context.reject(Error::OfferExhausted.into(), "the treasury does not have enough for this trade")
-        );
+        return Err(context.reject(
+            Error::OfferExhausted.into(),
+            "the treasury does not have enough for this trade",
+        ));
     }
     pay(context, &holder, &treasury(), given, paid)?;
-    Request::Draw { to: holder, asset, units }.send(context, EQUITY_MODULE)
+    Request::Draw {
+        to: holder,
+        asset,
+        units,
+    }
+    .send(context, EQUITY_MODULE)
 }

@@ -21,7 +21,10 @@ pub enum Act {
     /// Sets the payout account of a data node's disks. Anyone can send it.
     Register(Vec<Registration>),
     /// An attestor reports on the period that ended last. The nodes are in order of their names.
-    Report { period: u32, nodes: Vec<NodeFigures> },
+    Report {
+        period: u32,
+        nodes: Vec<NodeFigures>,
+    },
     /// Pays the sender's rewards.
     Claim,
 }
@@ -49,7 +52,10 @@ impl Action for Act {
                 trade = in_point(trade),
                 storage = in_point(storage)
             ),
-            Self::SetAttestors(Attestors { accounts, threshold }) => {
+            Self::SetAttestors(Attestors {
+                accounts,
+                threshold,
+            }) => {
                 let all = Part::list(accounts);
                 say!(
                     "[Appoint|Appointed] the attestors {all}, of which {threshold} must agree",
@@ -57,11 +63,15 @@ impl Action for Act {
                     threshold
                 )
             }
-            Self::Join { community: Some(community) } => {
+            Self::Join {
+                community: Some(community),
+            } => {
                 say!("[Join|Joined] the community {community}", community)
             }
             Self::Join { .. } => say!("[Leave|Left] the community"),
-            Self::Register(all) => say!("Set a payout account for {count} disks", count = all.len()),
+            Self::Register(all) => {
+                say!("Set a payout account for {count} disks", count = all.len())
+            }
             Self::Report { period, nodes } => say!(
                 "[Report|Reported] on {count} data nodes in period {period}",
                 count = nodes.len(),
@@ -74,7 +84,10 @@ impl Action for Act {
     fn named(self) -> Vec<AccountId> {
         match self {
             Self::Join { community } => community.into_iter().collect(),
-            Self::Register(all) => all.into_iter().map(|registration| registration.account).collect(),
+            Self::Register(all) => all
+                .into_iter()
+                .map(|registration| registration.account)
+                .collect(),
             _ => Vec::new(),
         }
     }

@@ -12,15 +12,28 @@ use crate::wmall::REWARDS;
 pub(super) fn begin(context: &mut Context<'_, '_>, number: u32) {
     let from_ms = context.time.0;
     let until_ms = after(context, &PERIOD);
-    context.put(&OPEN_PERIOD, &(), &Period { number, from_ms, until_ms, ..Period::default() });
+    context.put(
+        &OPEN_PERIOD,
+        &(),
+        &Period {
+            number,
+            from_ms,
+            until_ms,
+            ..Period::default()
+        },
+    );
     context.schedule_system(Time(until_ms), encode(&Due::Close));
 }
 
 pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
-    let mut period = context.get(&OPEN_PERIOD, &()).ok_or(crate::equity::Error::NotListed)?;
+    let mut period = context
+        .get(&OPEN_PERIOD, &())
+        .ok_or(crate::equity::Error::NotListed)?;
     let budget = context.get(&BUDGET, &()).unwrap_or_default();
-    (period.until_ms, period.trade_reward) =
-        (context.time.0, state::draw(context, period.trade_reward.min(budget.trade))?);
+    (period.until_ms, period.trade_reward) = (
+        context.time.0,
+        state::draw(context, period.trade_reward.min(budget.trade))?,
+    );
     context.put(&PERIODS, &Position(period.number.into()), &period);
     begin(context, period.number.saturating_add(1));
     // The payment has its own limit of work, and cannot stop the periods.
@@ -32,8 +45,14 @@ pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
 
 /// Counts a fee for a merchant and its community. Their reward stays below what the treasury gets of the fee, so no
 /// trade pays for itself, whoever holds the WMALL.
-pub(super) fn count_fees(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
-    let mut period = context.get(&OPEN_PERIOD, &()).ok_or(crate::equity::Error::NotListed)?;
+pub(super) fn count_fees(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
+    let mut period = context
+        .get(&OPEN_PERIOD, &())
+        .ok_or(crate::equity::Error::NotListed)?;
     let of_community = share(context, units, &COMMUNITY);
     let number = period.number;
     let mut count = |context: &mut Context<'_, '_>, account: &AccountId, units: u64| {
@@ -56,12 +75,19 @@ pub(super) fn count_fees(context: &mut Context<'_, '_>, merchant: &AccountId, un
 
 pub(super) fn join(context: &mut Context<'_, '_>, community: Option<AccountId>) -> Outcome {
     let merchant = members::active(context, &context.sender, Role::Merchant)?.account;
-    if let Some(Err(failure)) = community.map(|account| members::active(context, &account, Role::Community)) {
-        return Err(
-            context.reject(failure, "the community must be an active member with the role `community`")
-        );
+    if let Some(Err(failure)) =
+        community.map(|account| members::active(context, &account, Role::Community))
+    {
+        return Err(context.reject(
+            failure,
+            "the community must be an active member with the role `community`",
+        ));
     }
-    require(context, community != Some(merchant), "a merchant cannot be its own community")?;
+    require(
+        context,
+        community != Some(merchant),
+        "a merchant cannot be its own community",
+    )?;
     Earnings::update(context, &merchant, |own| own.community = community);
     Ok(())
 }

@@ -69,7 +69,9 @@ impl Module for Rewards {
             Due::PayStorage { period } => {
                 let at = Position(period.into());
                 let budget = context.get(&BUDGET, &()).unwrap_or_default();
-                let mut period = context.get(&PERIODS, &at).ok_or(crate::equity::Error::NotListed)?;
+                let mut period = context
+                    .get(&PERIODS, &at)
+                    .ok_or(crate::equity::Error::NotListed)?;
                 storage::pay_period(context, &mut period, budget.storage)?;
                 context.put(&PERIODS, &at, &period);
             }

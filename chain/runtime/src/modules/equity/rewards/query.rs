@@ -1,7 +1,9 @@
 //! Queries of the rewards module.
 
 use super::state::{BUDGET, Budget, EARNINGS, Earnings, OPEN_PERIOD, PERIODS, Period};
-use super::storage::{ATTESTORS, Attestors, MAX_ATTESTORS, NODE_REWARDS, NodeReward, PAYOUTS, REPORTS};
+use super::storage::{
+    ATTESTORS, Attestors, MAX_ATTESTORS, NODE_REWARDS, NodeReward, PAYOUTS, REPORTS,
+};
 use crate::modules::prelude::*;
 
 /// The budgets and the recent periods.
@@ -48,16 +50,26 @@ pub(crate) enum Response {
 ///
 /// Returns [`StateError`] if the state cannot be read.
 pub fn is_unattested(state: Reader<'_>) -> Result<bool, StateError> {
-    let Some(number) = state.get(&OPEN_PERIOD, &())?.and_then(|open| open.number.checked_sub(2)) else {
+    let Some(number) = state
+        .get(&OPEN_PERIOD, &())?
+        .and_then(|open| open.number.checked_sub(2))
+    else {
         return Ok(false);
     };
-    Ok(state.get(&PERIODS, &Position(number.into()))?.is_some_and(|period| period.is_unattested))
+    Ok(state
+        .get(&PERIODS, &Position(number.into()))?
+        .is_some_and(|period| period.is_unattested))
 }
 
 fn overview(state: Reader<'_>) -> Result<Overview, StateError> {
     let open = state.get(&OPEN_PERIOD, &())?;
     let last = open.map_or(0, |open| open.number.saturating_sub(1));
-    let ended = page(state, &PERIODS, last.saturating_sub(11).into()..=last.into(), 12)?;
+    let ended = page(
+        state,
+        &PERIODS,
+        last.saturating_sub(11).into()..=last.into(),
+        12,
+    )?;
     let reports = page(state, &REPORTS, positions(last, 0), MAX_ATTESTORS)?;
     Ok(Overview {
         budget: state.get(&BUDGET, &())?.unwrap_or_default(),
@@ -82,12 +94,18 @@ impl ModuleQuery for Query {
             Self::Overview => Response::Overview(overview(state)?),
             Self::Earnings(account) => {
                 let stored = state.get(&EARNINGS, &account)?.unwrap_or_default();
-                Response::Earnings(stored.settled(state.get(&PERIODS, &Position(stored.period.into()))?))
+                Response::Earnings(
+                    stored.settled(state.get(&PERIODS, &Position(stored.period.into()))?),
+                )
             }
-            Self::Nodes { period } => {
-                Response::Nodes(state.get(&NODE_REWARDS, &Position(period.into()))?.unwrap_or_default())
+            Self::Nodes { period } => Response::Nodes(
+                state
+                    .get(&NODE_REWARDS, &Position(period.into()))?
+                    .unwrap_or_default(),
+            ),
+            Self::Payout(disk) => {
+                Response::Payout(state.get(&PAYOUTS, &disk)?.map(|(account, _)| account))
             }
-            Self::Payout(disk) => Response::Payout(state.get(&PAYOUTS, &disk)?.map(|(account, _)| account)),
         })
     }
 }

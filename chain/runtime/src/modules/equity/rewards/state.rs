@@ -14,7 +14,9 @@ pub const PERIODS: Table<Position, Period> = Table::new(REWARDS_MODULE, "periods
 pub const EARNINGS: Table<AccountId, Earnings> = Table::new(REWARDS_MODULE, "earnings");
 
 /// The most that the treasury pays per period, in units of POINT.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(rename = "RewardBudget")]
 pub struct Budget {
     /// For merchants and communities.
@@ -26,7 +28,9 @@ pub struct Budget {
 }
 
 /// One period of rewards. Amounts are in units of POINT.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(rename = "RewardPeriod")]
 pub struct Period {
     /// Number of the period, from 1.
@@ -49,7 +53,9 @@ pub struct Period {
 }
 
 /// An account's rewards, in units of POINT.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Earnings {
     /// What the account can claim.
     #[serde(with = "Decimal")]
@@ -68,7 +74,11 @@ impl Earnings {
     pub(super) fn settled(self, ended: Option<Period>) -> Self {
         let Some(period) = ended else { return self };
         let reward = portion(period.trade_reward, self.fees, period.fees);
-        Self { claimable: self.claimable.saturating_add(reward), fees: 0, ..self }
+        Self {
+            claimable: self.claimable.saturating_add(reward),
+            fees: 0,
+            ..self
+        }
     }
 
     /// Applies `change` to an account's settled earnings, and stores them.
@@ -87,9 +97,15 @@ impl Earnings {
 
 /// Moves up to `units` of POINT from the treasury to the rewards' account, and returns how many it had.
 pub(super) fn draw(context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
-    let Some(asset) = context.get(&POINT, &()) else { return Ok(0) };
+    let Some(asset) = context.get(&POINT, &()) else {
+        return Ok(0);
+    };
     let units = units.min(context.holding(&treasury(), asset).balance);
-    Request::Draw { to: pot(REWARDS_MODULE, REWARDS), asset, units }
-        .send(context, EQUITY_MODULE)
-        .map(|()| units)
+    Request::Draw {
+        to: pot(REWARDS_MODULE, REWARDS),
+        asset,
+        units,
+    }
+    .send(context, EQUITY_MODULE)
+    .map(|()| units)
 }

@@ -24,13 +24,16 @@ pub const PAYOUTS: Table<PublicKey, (AccountId, u64)> = Table::new(REWARDS_MODUL
 pub(super) const REPORTS: Table<Position, (AccountId, Vec<NodeFigures>)> =
     Table::new(REWARDS_MODULE, "reports");
 /// The nodes' rewards, by period.
-pub const NODE_REWARDS: Table<Position, Vec<NodeReward>> = Table::new(REWARDS_MODULE, "node-rewards");
+pub const NODE_REWARDS: Table<Position, Vec<NodeReward>> =
+    Table::new(REWARDS_MODULE, "node-rewards");
 
 /// The weights of the redundancy classes.
 const WEIGHTS: [ModuleParameter; 3] = [UNPROTECTED, SINGLE, DOUBLE];
 
 /// The accounts that report on the store.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Attestors {
     /// Up to seven different accounts.
     pub accounts: Vec<AccountId>,
@@ -56,7 +59,10 @@ pub struct Registration {
 impl Registration {
     /// Returns what a disk signs.
     pub fn message(chain: &ChainId, account: &AccountId, signed_ms: u64) -> [u8; 32] {
-        blake3::derive_key("wmall 2026 payout v1", &encode(&(chain.0.0, account, signed_ms)))
+        blake3::derive_key(
+            "wmall 2026 payout v1",
+            &encode(&(chain.0.0, account, signed_ms)),
+        )
     }
 }
 
@@ -100,39 +106,67 @@ pub struct NodeReward {
 impl NodeFigures {
     /// Returns the weighted bytes, reduced by unavailability and by the share of failed challenges.
     fn score(&self, weights: [u64; 3]) -> u64 {
-        let classes = [self.unprotected_bytes, self.single_bytes, self.double_bytes].into_iter().zip(weights);
+        let classes = [self.unprotected_bytes, self.single_bytes, self.double_bytes]
+            .into_iter()
+            .zip(weights);
         // The limit keeps the sum over all nodes within 64 bits.
-        let bytes =
-            classes.map(|(bytes, bps)| portion(bytes, bps, BPS)).fold(0, u64::saturating_add).min(1 << 54);
+        let bytes = classes
+            .map(|(bytes, bps)| portion(bytes, bps, BPS))
+            .fold(0, u64::saturating_add)
+            .min(1 << 54);
         let challenges = u64::from(self.passed).saturating_add(self.failed.into());
-        portion(portion(bytes, self.availability_bps.into(), BPS), self.passed.into(), challenges)
+        portion(
+            portion(bytes, self.availability_bps.into(), BPS),
+            self.passed.into(),
+            challenges,
+        )
     }
 }
 
 pub(super) fn set_attestors(context: &mut Context<'_, '_>, attestors: &Attestors) -> Outcome {
     let count = attestors.accounts.len();
     let distinct = std::collections::BTreeSet::from_iter(&attestors.accounts).len();
-    let is_valid =
-        count <= MAX_ATTESTORS && distinct == count && (1..=count).contains(&attestors.threshold.into());
+    let is_valid = count <= MAX_ATTESTORS
+        && distinct == count
+        && (1..=count).contains(&attestors.threshold.into());
     require(
         context,
         is_valid,
         "there are 1 to 7 different attestors, and a threshold between 1 and their number",
     )?;
-    attestors.accounts.iter().for_each(|account| context.appoint(*account));
+    attestors
+        .accounts
+        .iter()
+        .for_each(|account| context.appoint(*account));
     context.put(&ATTESTORS, &(), attestors);
     Ok(())
 }
 
 pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> Outcome {
-    require(context, (1..=64).contains(&all.len()), "a node has 1 to 64 disks")?;
-    for Registration { disk, account, signed_ms, signature } in all {
+    require(
+        context,
+        (1..=64).contains(&all.len()),
+        "a node has 1 to 64 disks",
+    )?;
+    for Registration {
+        disk,
+        account,
+        signed_ms,
+        signature,
+    } in all
+    {
         context.check_account(account)?;
-        let is_new = context.get(&PAYOUTS, disk).is_none_or(|(_, known_ms)| known_ms < *signed_ms);
+        let is_new = context
+            .get(&PAYOUTS, disk)
+            .is_none_or(|(_, known_ms)| known_ms < *signed_ms);
         // A registration from a clock far ahead could not be replaced.
         let is_timely = *signed_ms <= context.time.plus(3_600_000).0;
         let message = Registration::message(&context.chain, account, *signed_ms);
-        if !(is_new && is_timely && context.charge(16_384) && Zip215.check(disk, &message, signature)) {
+        if !(is_new
+            && is_timely
+            && context.charge(16_384)
+            && Zip215.check(disk, &message, signature))
+        {
             return Err(Error::BadRegistration.into());
         }
         context.appoint(*account);
@@ -142,31 +176,61 @@ pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> O
 }
 
 /// Stores the sender's report on the period that ended last, in place of its earlier one.
-pub(super) fn report(context: &mut Context<'_, '_>, period: u32, nodes: Vec<NodeFigures>) -> Outcome {
+pub(super) fn report(
+    context: &mut Context<'_, '_>,
+    period: u32,
+    nodes: Vec<NodeFigures>,
+) -> Outcome {
     let attestors = context.get(&ATTESTORS, &()).unwrap_or_default();
     let sender = context.sender;
-    let index = attestors.accounts.iter().position(|account| *account == sender).ok_or(Error::NotAttestor)?;
+    let index = attestors
+        .accounts
+        .iter()
+        .position(|account| *account == sender)
+        .ok_or(Error::NotAttestor)?;
     if period == 0
         || period.checked_add(1)
-            != Some(context.get(&OPEN_PERIOD, &()).ok_or(crate::equity::Error::NotListed)?.number)
+            != Some(
+                context
+                    .get(&OPEN_PERIOD, &())
+                    .ok_or(crate::equity::Error::NotListed)?
+                    .number,
+            )
     {
         return Err(Error::WrongPeriod.into());
     }
     let is_valid = nodes.len() <= MAX_NODES
         && nodes.is_sorted_by(|one, other| one.node < other.node)
-        && nodes.iter().all(|node| is_text(&node.node, 64) && u64::from(node.availability_bps) <= BPS);
-    require(context, is_valid, "a report has at most 400 nodes, in order of their names and each once")?;
+        && nodes
+            .iter()
+            .all(|node| is_text(&node.node, 64) && u64::from(node.availability_bps) <= BPS);
+    require(
+        context,
+        is_valid,
+        "a report has at most 400 nodes, in order of their names and each once",
+    )?;
     context.put(&REPORTS, &position(period, index as u128), &(sender, nodes));
     Ok(())
 }
 
 /// Shares the budget among the nodes of a period, and records the result in `period`.
-pub(super) fn pay_period(context: &mut Context<'_, '_>, period: &mut Period, budget: u64) -> Outcome {
+pub(super) fn pay_period(
+    context: &mut Context<'_, '_>,
+    period: &mut Period,
+    budget: u64,
+) -> Outcome {
     let attestors = context.get(&ATTESTORS, &()).unwrap_or_default();
     let mut reports = BTreeMap::new();
-    for (at, (attestor, nodes)) in context.scan(&REPORTS, positions(period.number, 0), MAX_ATTESTORS) {
+    for (at, (attestor, nodes)) in
+        context.scan(&REPORTS, positions(period.number, 0), MAX_ATTESTORS)
+    {
         context.delete(&REPORTS, &at);
-        reports.extend(attestors.accounts.contains(&attestor).then_some((attestor, nodes)));
+        reports.extend(
+            attestors
+                .accounts
+                .contains(&attestor)
+                .then_some((attestor, nodes)),
+        );
     }
     let threshold = usize::from(attestors.threshold.max(1));
     period.is_unattested = budget > 0 && reports.len() < threshold;
@@ -175,12 +239,21 @@ pub(super) fn pay_period(context: &mut Context<'_, '_>, period: &mut Period, bud
     let weights = WEIGHTS.map(|weight| context.parameter(&weight));
     let mut claims = BTreeMap::<_, Vec<_>>::new();
     for figures in reports.into_values().flatten() {
-        let account = context.get(&PAYOUTS, &figures.disk).map(|(account, _)| account);
-        claims.entry((figures.node.clone(), account)).or_default().push(figures);
+        let account = context
+            .get(&PAYOUTS, &figures.disk)
+            .map(|(account, _)| account);
+        claims
+            .entry((figures.node.clone(), account))
+            .or_default()
+            .push(figures);
     }
     let confirmed = claims.into_iter().filter_map(|((_, account), mut all)| {
         all.sort_by_key(|figures| std::cmp::Reverse(figures.score(weights)));
-        Some(NodeReward { figures: all.into_iter().nth(threshold.saturating_sub(1))?, account, reward: 0 })
+        Some(NodeReward {
+            figures: all.into_iter().nth(threshold.saturating_sub(1))?,
+            account,
+            reward: 0,
+        })
     });
     let mut nodes = Vec::from_iter(confirmed.take(MAX_NODES));
     let score = |node: &NodeReward| node.account.map_or(0, |_| node.figures.score(weights));
@@ -189,7 +262,10 @@ pub(super) fn pay_period(context: &mut Context<'_, '_>, period: &mut Period, bud
     let mut rest = period.storage_reward;
     for node in &mut nodes {
         node.reward = portion(rest, score(node), scores);
-        (rest, scores) = (rest.saturating_sub(node.reward), scores.saturating_sub(score(node)));
+        (rest, scores) = (
+            rest.saturating_sub(node.reward),
+            scores.saturating_sub(score(node)),
+        );
         if let Some(account) = node.account.filter(|_| node.reward > 0) {
             Earnings::update(context, &account, |own| {
                 own.claimable = own.claimable.saturating_add(node.reward)
@@ -199,6 +275,9 @@ pub(super) fn pay_period(context: &mut Context<'_, '_>, period: &mut Period, bud
     if !nodes.is_empty() {
         context.put(&NODE_REWARDS, &Position(period.number.into()), &nodes);
     }
-    context.delete(&NODE_REWARDS, &Position(period.number.saturating_sub(KEPT_PERIODS).into()));
+    context.delete(
+        &NODE_REWARDS,
+        &Position(period.number.saturating_sub(KEPT_PERIODS).into()),
+    );
     Ok(())
 }

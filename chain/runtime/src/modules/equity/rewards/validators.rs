@@ -12,12 +12,16 @@ const PAID: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
 /// the day's units go to the next day.
 pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
     let asset = listed(context)?;
-    let listed_ms = context.get(&LISTED, &()).ok_or(crate::equity::Error::NotListed)?;
+    let listed_ms = context
+        .get(&LISTED, &())
+        .ok_or(crate::equity::Error::NotListed)?;
     let mut paid = context.get(&PAID, &()).unwrap_or(0);
     let pot = context.pot(VALIDATORS);
     let due = Allocation::Validators.due(listed_ms, context.time.0);
     let attendance = context.get(&ATTENDANCE, &()).unwrap_or_default();
-    let mut calls = attendance.iter().fold(0, |sum: u64, (_, calls)| sum.saturating_add(*calls));
+    let mut calls = attendance
+        .iter()
+        .fold(0, |sum: u64, (_, calls)| sum.saturating_add(*calls));
     for (account, own) in attendance {
         let units = portion(due.saturating_sub(paid), own, calls);
         pay(context, &pot, &account, asset, units)?;

@@ -46,7 +46,11 @@ pub enum Act {
         arguments: Vec<String>,
     },
     /// Calls a method, and pays for `limit` units of work. The reference is optional.
-    Call { call: Call, limit: u64, reference: String },
+    Call {
+        call: Call,
+        limit: u64,
+        reference: String,
+    },
     /// The council disables or enables a contract.
     SetEnabled { contract: u32, is_enabled: bool },
     /// The seats approve a voting script, or withdraw their approval.
@@ -70,7 +74,12 @@ pub enum Event {
     /// A new contract got this id.
     Deployed { contract: u32 },
     /// A contract's own event, which its owner may see.
-    Emitted { contract: u32, owner: AccountId, topic: String, text: String },
+    Emitted {
+        contract: u32,
+        owner: AccountId,
+        topic: String,
+        text: String,
+    },
     /// The result of a call, and the part of its limit that it used.
     Returned { output: String, work: u64 },
 }
@@ -83,35 +92,66 @@ impl Event {
 
     /// Returns the id of the contract that a transaction has deployed.
     pub fn deployed_in(receipt: &Receipt) -> Option<u32> {
-        Self::of(receipt)
-            .find_map(|event| if let Self::Deployed { contract } = event { Some(contract) } else { None })
+        Self::of(receipt).find_map(|event| {
+            if let Self::Deployed { contract } = event {
+                Some(contract)
+            } else {
+                None
+            }
+        })
     }
 
     /// Returns the output of a call, and its work.
     pub fn returned_in(receipt: &Receipt) -> Option<(String, u64)> {
-        let Self::Returned { output, work } = Self::of(receipt).last()? else { return None };
+        let Self::Returned { output, work } = Self::of(receipt).last()? else {
+            return None;
+        };
         Some((output, work))
     }
 }
 
 fn with_arguments(mut description: Description, arguments: &[String]) -> Description {
-    description.notes.extend((!arguments.is_empty()).then(|| ("arguments", Part::list(arguments))));
+    description
+        .notes
+        .extend((!arguments.is_empty()).then(|| ("arguments", Part::list(arguments))));
     description
 }
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Deploy { name, code, arguments } => {
+            Self::Deploy {
+                name,
+                code,
+                arguments,
+            } => {
                 let hash: [u8; 32] = blake3::hash(code).into();
                 with_arguments(
-                    say!("[Deploy|Deployed] the contract {name} with the code {hash}", name, hash),
+                    say!(
+                        "[Deploy|Deployed] the contract {name} with the code {hash}",
+                        name,
+                        hash
+                    ),
                     arguments,
                 )
             }
-            Self::Call { call: Call { contract, method, arguments, funds }, reference, .. } => {
+            Self::Call {
+                call:
+                    Call {
+                        contract,
+                        method,
+                        arguments,
+                        funds,
+                    },
+                reference,
+                ..
+            } => {
                 let sentence = match funds {
-                    None => say!("[Call|Called] {method} of contract {contract}", method, contract),
+                    None => say!(
+                        "[Call|Called] {method} of contract {contract}",
+                        method,
+                        contract
+                    ),
                     Some(Funds { asset, units }) => say!(
                         "[Call|Called] {method} of contract {contract}, paying {amount}",
                         method,
@@ -121,31 +161,56 @@ impl Action for Act {
                 };
                 with_arguments(sentence, arguments).reference(reference)
             }
-            Self::SetEnabled { contract, is_enabled: true } => {
+            Self::SetEnabled {
+                contract,
+                is_enabled: true,
+            } => {
                 say!("[Enable|Enabled] contract {contract}", contract)
             }
-            Self::SetEnabled { contract, .. } => say!("[Disable|Disabled] contract {contract}", contract),
-            Self::SetApproved { contract, is_approved: true } => {
-                say!("[Approve|Approved] contract {contract} as a voting script", contract)
+            Self::SetEnabled { contract, .. } => {
+                say!("[Disable|Disabled] contract {contract}", contract)
+            }
+            Self::SetApproved {
+                contract,
+                is_approved: true,
+            } => {
+                say!(
+                    "[Approve|Approved] contract {contract} as a voting script",
+                    contract
+                )
             }
             Self::SetApproved { contract, .. } => {
-                say!("[Withdraw|Withdrew] the approval of contract {contract}", contract)
+                say!(
+                    "[Withdraw|Withdrew] the approval of contract {contract}",
+                    contract
+                )
             }
         }
     }
 
     /// A contract can pay accounts that must not see each other.
     fn visibility(&self) -> Option<Visibility> {
-        self.electorate().is_none().then_some(Visibility { audience: Audience::Auditors, is_batch: true })
+        self.electorate().is_none().then_some(Visibility {
+            audience: Audience::Auditors,
+            is_batch: true,
+        })
     }
 
     fn named(self) -> Vec<AccountId> {
-        if let Self::Call { call, .. } = self { vec![account_of(call.contract)] } else { Vec::new() }
+        if let Self::Call { call, .. } = self {
+            vec![account_of(call.contract)]
+        } else {
+            Vec::new()
+        }
     }
 
     fn outgoing(&self, asset: AssetId) -> u64 {
-        let Self::Call { call, .. } = self else { return 0 };
-        call.funds.filter(|funds| funds.asset == asset).map_or(0, |funds| funds.units)
+        let Self::Call { call, .. } = self else {
+            return 0;
+        };
+        call.funds
+            .filter(|funds| funds.asset == asset)
+            .map_or(0, |funds| funds.units)
     }
 
     fn needs_permit(&self) -> bool {
@@ -153,13 +218,20 @@ impl Action for Act {
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::SetEnabled { .. } | Self::SetApproved { .. }).then_some(Electorate::Seats)
+        matches!(self, Self::SetEnabled { .. } | Self::SetApproved { .. })
+            .then_some(Electorate::Seats)
     }
 
     fn is_protective(&self) -> bool {
         matches!(
             self,
-            Self::SetEnabled { is_enabled: false, .. } | Self::SetApproved { is_approved: false, .. }
+            Self::SetEnabled {
+                is_enabled: false,
+                ..
+            } | Self::SetApproved {
+                is_approved: false,
+                ..
+            }
         )
     }
 }

@@ -19,12 +19,15 @@ const MAX_INPUT: usize = 16 << 10;
 
 /// Returns the limit of a deployment, which covers compiling the module and running `init`.
 pub(super) fn deployment_work(code: &[u8]) -> u64 {
-    (code.len().min(MAX_CODE) as u64).saturating_mul(32).saturating_add(400_000)
+    (code.len().min(MAX_CODE) as u64)
+        .saturating_mul(32)
+        .saturating_add(400_000)
 }
 
 fn input(context: &mut Context<'_, '_>, arguments: &[String]) -> Outcome<String> {
     let input = arguments.join("\0");
-    let is_valid = input.len() <= MAX_INPUT && arguments.iter().all(|text| is_text(text, MAX_INPUT));
+    let is_valid =
+        input.len() <= MAX_INPUT && arguments.iter().all(|text| is_text(text, MAX_INPUT));
     require(
         context,
         is_valid,
@@ -34,7 +37,12 @@ fn input(context: &mut Context<'_, '_>, arguments: &[String]) -> Outcome<String>
 }
 
 fn compile(code: &[u8]) -> Outcome<Arc<Program>> {
-    Program::load(code).map_err(|why| Error::InvalidCode { reason: why.to_string() }.into())
+    Program::load(code).map_err(|why| {
+        Error::InvalidCode {
+            reason: why.to_string(),
+        }
+        .into()
+    })
 }
 
 fn load(context: &Context<'_, '_>, contract: &Contract) -> Outcome<Arc<Program>> {
@@ -52,9 +60,10 @@ fn within<T>(
     match context.prepaid(limit, run) {
         Some((result, work)) => Ok((result?, work)),
         // This replaces the reason of the step that happened to reach the limit.
-        None => {
-            Err(context.reject(Error::OverLimit.into(), format!("the contract needs more than {limit} work")))
-        }
+        None => Err(context.reject(
+            Error::OverLimit.into(),
+            format!("the contract needs more than {limit} work"),
+        )),
     }
 }
 
@@ -82,38 +91,80 @@ pub(super) fn deploy(
             "the contract has no method `init`, so it takes no arguments",
         )?;
         let contract = Contract {
-            id: context.get(&LAST_ID, &()).unwrap_or(0).checked_add(1).ok_or(Code::Overflow)?,
+            id: context
+                .get(&LAST_ID, &())
+                .unwrap_or(0)
+                .checked_add(1)
+                .ok_or(Code::Overflow)?,
             name,
             owner,
             code: blake3::hash(&code).into(),
-            methods: module.methods.iter().filter(|method| *method != INIT).cloned().collect(),
+            methods: module
+                .methods
+                .iter()
+                .filter(|method| *method != INIT)
+                .cloned()
+                .collect(),
             load_work: module.load_work,
             is_enabled: true,
-            is_script: has("ballot") && has("tally") && module.imports.iter().all(|import| import.is_pure()),
+            is_script: has("ballot")
+                && has("tally")
+                && module.imports.iter().all(|import| import.is_pure()),
             is_approved: false,
         };
         context.put(&LAST_ID, &(), &contract.id);
         context.put(&CODE, &contract.code, &code);
         contract.save(context);
-        emit(context, NAME, &Event::Deployed { contract: contract.id });
-        host::run(context, &contract, &program, has(INIT).then_some(INIT), &input, None)
+        emit(
+            context,
+            NAME,
+            &Event::Deployed {
+                contract: contract.id,
+            },
+        );
+        host::run(
+            context,
+            &contract,
+            &program,
+            has(INIT).then_some(INIT),
+            &input,
+            None,
+        )
     };
     within(context, deployment_work(&code), deploy).map(drop)
 }
 
 /// Returns the work that a call pays for. Less than one unit would cost nothing.
 pub(super) fn call_work(limit: u64) -> u64 {
-    if limit == 0 { 0 } else { limit.clamp(WORK_UNIT, MAX_LIMIT) }
+    if limit == 0 {
+        0
+    } else {
+        limit.clamp(WORK_UNIT, MAX_LIMIT)
+    }
 }
 
 /// A call pays even if it fails or is a retry, because the mempool has reserved its work. A retry can have the limit 0.
-pub(super) fn call_once(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &str) -> Outcome {
+pub(super) fn call_once(
+    context: &mut Context<'_, '_>,
+    call: &Call,
+    limit: u64,
+    reference: &str,
+) -> Outcome {
     let mut unpaid = call_work(limit);
-    let outcome = once(context, reference, &body(CONTRACTS_MODULE, call), |context| {
-        require(context, limit <= MAX_LIMIT, "a call's limit is at most 2,000,000")?;
-        unpaid = unpaid.saturating_sub(limit);
-        invoke(context, call, limit)
-    });
+    let outcome = once(
+        context,
+        reference,
+        &body(CONTRACTS_MODULE, call),
+        |context| {
+            require(
+                context,
+                limit <= MAX_LIMIT,
+                "a call's limit is at most 2,000,000",
+            )?;
+            unpaid = unpaid.saturating_sub(limit);
+            invoke(context, call, limit)
+        },
+    );
     context.charge(unpaid);
     outcome
 }
@@ -122,14 +173,27 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64) -> Outcome {
     let (output, work) = within(context, limit, |context| {
         let input = input(context, &call.arguments)?;
         let contract = Contract::load(context, call.contract)?;
-        ensure(!members::is_frozen(context, &contract.owner), Error::Disabled)?;
-        ensure(contract.methods.contains(&call.method), Error::UnknownMethod)?;
+        ensure(
+            !members::is_frozen(context, &contract.owner),
+            Error::Disabled,
+        )?;
+        ensure(
+            contract.methods.contains(&call.method),
+            Error::UnknownMethod,
+        )?;
         let program = load(context, &contract)?;
         if let Some(Funds { asset, units }) = call.funds {
             require(context, units > 0, AMOUNT_RULE)?;
             transfer(context, account_of(contract.id), asset, units)?;
         }
-        host::run(context, &contract, &program, Some(&call.method), &input, call.funds)
+        host::run(
+            context,
+            &contract,
+            &program,
+            Some(&call.method),
+            &input,
+            call.funds,
+        )
     })?;
     emit(context, NAME, &Event::Returned { output, work });
     Ok(())
@@ -151,7 +215,14 @@ pub(crate) fn run_script(
 ) -> Outcome<String> {
     let run = |context: &mut Context<'_, '_>| {
         let program = load(context, script)?;
-        host::run(context, script, &program, Some(method), &arguments.join("\0"), None)
+        host::run(
+            context,
+            script,
+            &program,
+            Some(method),
+            &arguments.join("\0"),
+            None,
+        )
     };
     Ok(within(context, limit, run)?.0)
 }

@@ -32,7 +32,12 @@ struct Ledger<'a, 'b, 'c> {
 }
 
 /// Pays from the sender's account. Bought points keep their cover.
-pub(super) fn transfer(context: &mut Context<'_, '_>, to: AccountId, asset: AssetId, units: u64) -> Outcome {
+pub(super) fn transfer(
+    context: &mut Context<'_, '_>,
+    to: AccountId,
+    asset: AssetId,
+    units: u64,
+) -> Outcome {
     let from = context.sender;
     pay(context, &from, &to, asset, units)?;
     move_cover(context, asset, from, Some(to), units)
@@ -45,17 +50,26 @@ fn parse_units(text: &str) -> Outcome<u64> {
 impl Ledger<'_, '_, '_> {
     fn account(&self, address: &str) -> Outcome<AccountId> {
         self.context.charge(ADDRESS_WORK);
-        address
-            .parse()
-            .map_err(|_| Error::Rejected { reason: format!("{address:?} is not an address") }.into())
+        address.parse().map_err(|_| {
+            Error::Rejected {
+                reason: format!("{address:?} is not an address"),
+            }
+            .into()
+        })
     }
 
     fn asset(&self, symbol: &str) -> Outcome<AssetId> {
-        self.context.get(&SYMBOLS, &symbol.into()).ok_or(Code::UnknownAsset.into())
+        self.context
+            .get(&SYMBOLS, &symbol.into())
+            .ok_or(Code::UnknownAsset.into())
     }
 
     fn slot(&mut self, key: &str) -> Outcome<(Position, Option<Slot>)> {
-        require(self.context, is_text(key, MAX_KEY), "a contract's key has 1 to 192 bytes")?;
+        require(
+            self.context,
+            is_text(key, MAX_KEY),
+            "a contract's key has 1 to 192 bytes",
+        )?;
         self.context.charge(READ_WORK);
         let at = slot_position(self.contract.id, key);
         let slot = self.context.get(&SLOTS, &at);
@@ -81,9 +95,11 @@ impl Ledger<'_, '_, '_> {
                 self.has_seen_funds |= funds.is_some();
                 funds.map_or(0, |funds| funds.units).to_string()
             }
-            (Function::Balance, [symbol]) => {
-                self.context.holding(&self.context.sender, self.asset(symbol)?).balance.to_string()
-            }
+            (Function::Balance, [symbol]) => self
+                .context
+                .holding(&self.context.sender, self.asset(symbol)?)
+                .balance
+                .to_string(),
             (Function::Get, [key]) => self.slot(key)?.1.map(|slot| slot.value).unwrap_or_default(),
             _ => return Err(Error::Trapped.into()),
         })
@@ -93,7 +109,12 @@ impl Ledger<'_, '_, '_> {
         let contract = self.contract.id;
         match (function, fields) {
             (Function::Output, &[text]) => self.outcome = Ok(text.into()),
-            (Function::Fail, &[reason]) => return Err(Error::Rejected { reason: reason.into() }.into()),
+            (Function::Fail, &[reason]) => {
+                return Err(Error::Rejected {
+                    reason: reason.into(),
+                }
+                .into());
+            }
             (Function::Set, &[key, value]) => {
                 require(
                     self.context,
@@ -104,7 +125,14 @@ impl Ledger<'_, '_, '_> {
                 self.context.charge(WRITE_WORK);
                 match value {
                     "" => self.context.delete(&SLOTS, &at),
-                    _ => self.context.put(&SLOTS, &at, &Slot { key: key.into(), value: value.into() }),
+                    _ => self.context.put(
+                        &SLOTS,
+                        &at,
+                        &Slot {
+                            key: key.into(),
+                            value: value.into(),
+                        },
+                    ),
                 }
             }
             (Function::Pay, [to, symbol, units]) => {
@@ -114,16 +142,24 @@ impl Ledger<'_, '_, '_> {
             }
             (Function::Award, [merchant, customer, units, reference]) => {
                 let merchant = self.account(merchant)?;
-                members::authorize(self.context, &merchant, Right::Till).map_err(|_| Error::NotTill)?;
+                members::authorize(self.context, &merchant, Right::Till)
+                    .map_err(|_| Error::NotTill)?;
                 let change = Change::Award {
                     customer: Customer::Account(self.account(customer)?),
                     units: parse_units(units)?,
                 };
-                let entry = Entry { reference: format!("contract-{contract}/{reference}"), change };
+                let entry = Entry {
+                    reference: format!("contract-{contract}/{reference}"),
+                    change,
+                };
                 points::record_for_contract(self.context, &merchant, &entry)?;
             }
             (Function::Emit, &[topic, text]) => {
-                require(self.context, is_text(topic, MAX_TOPIC), "an event's topic has 1 to 32 bytes")?;
+                require(
+                    self.context,
+                    is_text(topic, MAX_TOPIC),
+                    "an event's topic has 1 to 32 bytes",
+                )?;
                 emit(
                     self.context,
                     NAME,
@@ -143,7 +179,10 @@ impl Ledger<'_, '_, '_> {
 
 impl Host for Ledger<'_, '_, '_> {
     fn charge(&mut self, work: u64) -> Result<u64, Stop> {
-        self.context.charge(work).then(|| self.context.work_left()).ok_or(Stop)
+        self.context
+            .charge(work)
+            .then(|| self.context.work_left())
+            .ok_or(Stop)
     }
 
     fn call(&mut self, function: Function, fields: &[&str]) -> Result<String, Stop> {
@@ -178,6 +217,10 @@ pub(super) fn run(
         let output = ledger.outcome?;
         ensure(has_returned, Error::Trapped)?;
         // Otherwise a payment in the wrong asset, or to the wrong method, would be lost.
-        ensure(funds.is_none() || ledger.has_seen_funds, Error::UnwantedFunds).map(|()| output)
+        ensure(
+            funds.is_none() || ledger.has_seen_funds,
+            Error::UnwantedFunds,
+        )
+        .map(|()| output)
     })
 }

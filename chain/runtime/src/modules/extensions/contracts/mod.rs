@@ -14,7 +14,9 @@ pub use self::action::{Act, Call, Event, Funds};
 pub(crate) use self::error::Error;
 pub(crate) use self::execute::{approved_script, run_script};
 pub use self::query::Trial;
-pub use self::state::{CODE, CONTRACTS, Contract, MAX_LIMIT, SLOTS, Slot, account_of, slot_position};
+pub use self::state::{
+    CODE, CONTRACTS, Contract, MAX_LIMIT, SLOTS, Slot, account_of, slot_position,
+};
 use crate::modules::prelude::*;
 
 pub(crate) struct Contracts;
@@ -34,18 +36,43 @@ impl Module for Contracts {
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        ensure(act.electorate().is_none() || context.sender == wmall_ledger::council(), Code::NotCouncil)?;
+        ensure(
+            act.electorate().is_none() || context.sender == wmall_ledger::council(),
+            Code::NotCouncil,
+        )?;
         match act {
-            Act::Deploy { name, code, arguments } => execute::deploy(context, name, code, &arguments),
-            Act::Call { call, limit, reference } => execute::call_once(context, &call, limit, &reference),
-            Act::SetEnabled { contract, is_enabled } => {
-                Contract { is_enabled, ..Contract::load(context, contract)? }.save(context);
+            Act::Deploy {
+                name,
+                code,
+                arguments,
+            } => execute::deploy(context, name, code, &arguments),
+            Act::Call {
+                call,
+                limit,
+                reference,
+            } => execute::call_once(context, &call, limit, &reference),
+            Act::SetEnabled {
+                contract,
+                is_enabled,
+            } => {
+                Contract {
+                    is_enabled,
+                    ..Contract::load(context, contract)?
+                }
+                .save(context);
                 Ok(())
             }
-            Act::SetApproved { contract, is_approved } => {
+            Act::SetApproved {
+                contract,
+                is_approved,
+            } => {
                 let contract = Contract::load(context, contract)?;
                 ensure(contract.is_script, Error::NotScript)?;
-                Contract { is_approved, ..contract }.save(context);
+                Contract {
+                    is_approved,
+                    ..contract
+                }
+                .save(context);
                 Ok(())
             }
         }
@@ -61,15 +88,30 @@ impl Module for Contracts {
 
     /// Only auditors get a proof of absence, because it can contain a slot of another contract or customer.
     fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
-        let Some(at) = SLOTS.position_of(key) else { return Ok(Vec::new()) };
-        let Some(slot) = state.get(&SLOTS, &at)? else { return Ok(Vec::new()) };
-        let owner = state.get(&CONTRACTS, &group_of(at))?.map(|contract| contract.owner);
+        let Some(at) = SLOTS.position_of(key) else {
+            return Ok(Vec::new());
+        };
+        let Some(slot) = state.get(&SLOTS, &at)? else {
+            return Ok(Vec::new());
+        };
+        let owner = state
+            .get(&CONTRACTS, &group_of(at))?
+            .map(|contract| contract.owner);
         let named = slot.key.split('/').filter_map(|part| part.parse().ok());
-        Ok(owner.into_iter().chain(named).map(Audience::Account).collect())
+        Ok(owner
+            .into_iter()
+            .chain(named)
+            .map(Audience::Account)
+            .collect())
     }
 
     fn event_readers(data: &[u8]) -> Vec<AccountId> {
-        let Ok(Event::Emitted { contract, owner, .. }) = decode(data) else { return Vec::new() };
+        let Ok(Event::Emitted {
+            contract, owner, ..
+        }) = decode(data)
+        else {
+            return Vec::new();
+        };
         vec![owner, account_of(contract)]
     }
 
@@ -82,14 +124,28 @@ impl Module for Contracts {
                     account = account_of(contract)
                 )
             }
-            Event::Emitted { contract, topic, text, .. } => {
-                message!("Contract {contract} reports {topic}: {text}", contract, topic, text)
+            Event::Emitted {
+                contract,
+                topic,
+                text,
+                ..
+            } => {
+                message!(
+                    "Contract {contract} reports {topic}: {text}",
+                    contract,
+                    topic,
+                    text
+                )
             }
             Event::Returned { output, work } if output.is_empty() => {
                 message!("The call used {work} work", work)
             }
             Event::Returned { output, work } => {
-                message!("The call used {work} work, and returned: {output}", work, output)
+                message!(
+                    "The call used {work} work, and returned: {output}",
+                    work,
+                    output
+                )
             }
         })
     }

@@ -29,9 +29,17 @@ pub(crate) enum Query {
     /// Up to 256 contracts, starting at an id.
     Contracts { from: u32 },
     /// Up to 256 keys of a contract of `owner`, in the order of their hashes, after a key.
-    Slots { contract: u32, owner: AccountId, after: Option<String> },
+    Slots {
+        contract: u32,
+        owner: AccountId,
+        after: Option<String>,
+    },
     /// Runs a call at a time, with the largest limit, and discards its changes.
-    Try { call: Call, caller: Option<AccountId>, at_ms: u64 },
+    Try {
+        call: Call,
+        caller: Option<AccountId>,
+        at_ms: u64,
+    },
     /// A contract's balance of an asset.
     Balance { contract: u32, asset: AssetId },
 }
@@ -54,38 +62,68 @@ impl ModuleQuery for Query {
             Self::Contracts { .. } | Self::Balance { .. } | Self::Try { caller: None, .. } => {
                 Audience::Everyone
             }
-            Self::Slots { owner: account, .. } | Self::Try { caller: Some(account), .. } => {
-                Audience::Account(account)
-            }
+            Self::Slots { owner: account, .. }
+            | Self::Try {
+                caller: Some(account),
+                ..
+            } => Audience::Account(account),
         }
     }
 
     fn run(self, state: Reader<'_>) -> Read<Response> {
         Ok(match self {
-            Self::Contracts { from } => {
-                Response::Contracts(page(state, &CONTRACTS, from.into()..=u32::MAX.into(), PAGE)?)
-            }
+            Self::Contracts { from } => Response::Contracts(page(
+                state,
+                &CONTRACTS,
+                from.into()..=u32::MAX.into(),
+                PAGE,
+            )?),
             Self::Balance { contract, asset } => {
                 Response::Balance(balance(state, &account_of(contract), asset)?)
             }
-            Self::Slots { contract, owner, after } => {
-                if state.get(&CONTRACTS, &Position(contract.into()))?.is_none_or(|found| found.owner != owner)
+            Self::Slots {
+                contract,
+                owner,
+                after,
+            } => {
+                if state
+                    .get(&CONTRACTS, &Position(contract.into()))?
+                    .is_none_or(|found| found.owner != owner)
                 {
                     return Ok(Response::Slots(Vec::new()));
                 }
                 let (first, last) = positions(contract, 0).into_inner();
-                let first = after.map_or(first, |key| slot_position(contract, &key).0.saturating_add(1));
+                let first = after.map_or(first, |key| {
+                    slot_position(contract, &key).0.saturating_add(1)
+                });
                 Response::Slots(page(state, &SLOTS, first..=last, PAGE)?)
             }
-            Self::Try { call, caller, at_ms } => {
+            Self::Try {
+                call,
+                caller,
+                at_ms,
+            } => {
                 let caller = caller.unwrap_or(pot(CONTRACTS_MODULE, "visitor"));
-                let act = Act::Call { call, limit: MAX_LIMIT, reference: String::new() };
+                let act = Act::Call {
+                    call,
+                    limit: MAX_LIMIT,
+                    reference: String::new(),
+                };
                 let (receipt, reason) = dry_run(state, caller, Time(at_ms), &act.body())?;
                 let (output, work) = Event::returned_in(&receipt).unwrap_or_default();
                 let code = receipt.code;
                 let reason = (code != 0).then(|| reason.unwrap_or_else(|| crate::explain(code)));
-                let limit = work.saturating_add(work / 8).saturating_add(12_288).min(MAX_LIMIT);
-                Response::Try(Trial { code, reason, output, work, limit })
+                let limit = work
+                    .saturating_add(work / 8)
+                    .saturating_add(12_288)
+                    .min(MAX_LIMIT);
+                Response::Try(Trial {
+                    code,
+                    reason,
+                    output,
+                    work,
+                    limit,
+                })
             }
         })
     }

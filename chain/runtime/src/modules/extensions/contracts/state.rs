@@ -42,15 +42,23 @@ impl Contract {
     /// Returns its state in words.
     pub fn state(&self) -> &'static str {
         match self {
-            Self { is_enabled: false, .. } => "disabled",
-            Self { is_approved: true, .. } => "approved script",
-            Self { is_script: true, .. } => "unapproved script",
+            Self {
+                is_enabled: false, ..
+            } => "disabled",
+            Self {
+                is_approved: true, ..
+            } => "approved script",
+            Self {
+                is_script: true, ..
+            } => "unapproved script",
             _ => "enabled",
         }
     }
 
     pub(super) fn load(context: &Context<'_, '_>, id: u32) -> Outcome<Self> {
-        context.get(&CONTRACTS, &Position(id.into())).ok_or(Error::UnknownContract.into())
+        context
+            .get(&CONTRACTS, &Position(id.into()))
+            .ok_or(Error::UnknownContract.into())
     }
 
     pub(super) fn save(&self, context: &mut Context<'_, '_>) {
@@ -76,5 +84,8 @@ pub fn account_of(contract: u32) -> AccountId {
 /// Returns the position of a contract's key: the contract's id, and the last 12 bytes of the key's BLAKE3 hash.
 pub fn slot_position(contract: u32, key: &str) -> Position {
     let hash = blake3::hash(key.as_bytes());
-    position(contract, u128::from_be_bytes(hash.as_bytes().last_chunk().copied().unwrap_or_default()))
+    position(
+        contract,
+        u128::from_be_bytes(hash.as_bytes().last_chunk().copied().unwrap_or_default()),
+    )
 }

@@ -31,7 +31,11 @@ pub enum Act {
     /// A signer or a vault's gateway reports that it runs.
     Report { is_healthy: bool },
     /// A payment gateway publishes its stablecoin vault, for good.
-    OpenVault { evm_chain: u64, address: EvmAddress, quote: VaultQuote },
+    OpenVault {
+        evm_chain: u64,
+        address: EvmAddress,
+        quote: VaultQuote,
+    },
     /// Gives WMALL away, to back tokens that were minted without a transfer on this ledger.
     Cover {
         #[serde(with = "Decimal")]
@@ -57,39 +61,72 @@ impl Action for Act {
                 chain = token.evm_chain,
                 minimum = in_wmall(&mandate.minimum),
                 limit = in_wmall(&mandate.daily_limit),
-                signers = Part::list(mandate.signers.iter().map(|Signatory { account, address }| {
-                    Part::Phrase(message!("{account} with {address}", account, address))
-                }))
+                signers = Part::list(mandate.signers.iter().map(
+                    |Signatory { account, address }| {
+                        Part::Phrase(message!("{account} with {address}", account, address))
+                    }
+                ))
             ),
             Self::Halt { is_halted: true } => say!("[Halt|Halted] the EVM bridge"),
             Self::Halt { .. } => say!("[Reopen|Reopened] the EVM bridge"),
-            Self::Send { to, units, reference, .. } => {
-                say!("[Send|Sent] {amount} to {to} on the EVM chain", amount = in_wmall(units), to)
-                    .reference(reference)
-            }
+            Self::Send {
+                to,
+                units,
+                reference,
+                ..
+            } => say!(
+                "[Send|Sent] {amount} to {to} on the EVM chain",
+                amount = in_wmall(units),
+                to
+            )
+            .reference(reference),
             Self::Attest(all) => {
-                say!("[Submit|Submitted] {count} attestations for the EVM bridge", count = all.len())
+                say!(
+                    "[Submit|Submitted] {count} attestations for the EVM bridge",
+                    count = all.len()
+                )
             }
             Self::Cover { units } => {
-                say!("[Give|Gave] {amount} to back the ERC-20 token", amount = in_wmall(units))
+                say!(
+                    "[Give|Gave] {amount} to back the ERC-20 token",
+                    amount = in_wmall(units)
+                )
             }
             Self::Pause => say!("[Pause|Paused] the EVM bridge"),
-            Self::Report { is_healthy: true } => say!("[Report|Reported] that its EVM service is healthy"),
+            Self::Report { is_healthy: true } => {
+                say!("[Report|Reported] that its EVM service is healthy")
+            }
             Self::Report { .. } => say!("[Report|Reported] a problem of its EVM service"),
-            Self::OpenVault { evm_chain, address, .. } => {
-                say!("[Open|Opened] the vault {address} on EVM chain {evm_chain}", address, evm_chain)
+            Self::OpenVault {
+                evm_chain, address, ..
+            } => {
+                say!(
+                    "[Open|Opened] the vault {address} on EVM chain {evm_chain}",
+                    address,
+                    evm_chain
+                )
             }
         }
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        matches!(self, Self::Attest(_) | Self::Halt { .. } | Self::Cover { .. })
-            .then_some(Visibility { audience: Audience::Governance, is_batch: true })
+        matches!(
+            self,
+            Self::Attest(_) | Self::Halt { .. } | Self::Cover { .. }
+        )
+        .then_some(Visibility {
+            audience: Audience::Governance,
+            is_batch: true,
+        })
     }
 
     /// The action does not name its asset, so this counts it for any.
     fn outgoing(&self, _: AssetId) -> u64 {
-        if let Self::Send { units, .. } | Self::Cover { units } = self { *units } else { 0 }
+        if let Self::Send { units, .. } | Self::Cover { units } = self {
+            *units
+        } else {
+            0
+        }
     }
 
     fn is_exit(&self) -> bool {

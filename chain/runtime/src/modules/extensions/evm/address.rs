@@ -43,11 +43,21 @@ pub fn payee_in(reference: &str) -> Option<EvmAddress> {
 impl fmt::Display for EvmAddress {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = self.0.map(|byte| format!("{byte:02x}")).concat();
-        let capitals =
-            keccak(digits.as_bytes()).into_iter().flat_map(|byte| [byte & 0x80 != 0, byte & 8 != 0]);
-        let cased =
-            |(digit, is_capital): (char, bool)| if is_capital { digit.to_ascii_uppercase() } else { digit };
-        write!(out, "0x{}", String::from_iter(digits.chars().zip(capitals).map(cased)))
+        let capitals = keccak(digits.as_bytes())
+            .into_iter()
+            .flat_map(|byte| [byte & 0x80 != 0, byte & 8 != 0]);
+        let cased = |(digit, is_capital): (char, bool)| {
+            if is_capital {
+                digit.to_ascii_uppercase()
+            } else {
+                digit
+            }
+        };
+        write!(
+            out,
+            "0x{}",
+            String::from_iter(digits.chars().zip(capitals).map(cased))
+        )
     }
 }
 
@@ -57,10 +67,16 @@ impl std::str::FromStr for EvmAddress {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const FORM: &str = "an EVM address is 0x and 40 hexadecimal digits";
-        let digits = text.trim().strip_prefix("0x").or(text.trim().strip_prefix("0X")).ok_or(FORM)?;
+        let digits = text
+            .trim()
+            .strip_prefix("0x")
+            .or(text.trim().strip_prefix("0X"))
+            .ok_or(FORM)?;
         let lower = digits.to_ascii_lowercase();
         let address = Self(Hexadecimal::deserialize(serde_json::json!(lower)).map_err(|_| FORM)?);
-        if digits != lower && digits != digits.to_ascii_uppercase() && !address.to_string().ends_with(digits)
+        if digits != lower
+            && digits != digits.to_ascii_uppercase()
+            && !address.to_string().ends_with(digits)
         {
             return Err("the EVM address is mistyped: its checksum does not match");
         }
@@ -95,7 +111,11 @@ mod tests {
     #[test]
     fn the_checksum_of_eip_55_is_written_and_checked() {
         let text = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
-        for form in [text.into(), text.to_lowercase(), format!(" {}\n", text.to_uppercase())] {
+        for form in [
+            text.into(),
+            text.to_lowercase(),
+            format!(" {}\n", text.to_uppercase()),
+        ] {
             assert_eq!(form.parse::<EvmAddress>().unwrap().to_string(), text);
         }
         for wrong in [&text.replace('6', "7"), &text[2..], &text[..40]] {

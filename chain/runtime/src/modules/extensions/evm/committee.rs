@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Progress, Signatory,
-    TRANSFERS, Token, VOTES, Vote, quorum,
+    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Progress,
+    Signatory, TRANSFERS, Token, VOTES, Vote, quorum,
 };
 use super::transfers;
 use crate::modules::prelude::*;
@@ -20,7 +20,11 @@ const MAX_PER_DAY: u64 = 10_000;
 fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
     let votes = context.get(&VOTES, &Matter::Handover).unwrap_or_default();
     let has_signed = |mandate: &Mandate| {
-        votes.iter().filter(|vote| mandate.has(&vote.signer)).count() >= quorum(mandate.signers.len())
+        votes
+            .iter()
+            .filter(|vote| mandate.has(&vote.signer))
+            .count()
+            >= quorum(mandate.signers.len())
     };
     bridge.next.is_some()
         && context.time.0 / 1000 <= bridge.handover_deadline_s()
@@ -29,25 +33,32 @@ fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
 
 pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mandate) -> Outcome {
     listed(context)?;
-    let mut bridge = context.get(&BRIDGE, &()).filter(|bridge| bridge.mandate.is_some()).unwrap_or(Bridge {
-        ledger: context.chain.0.0,
-        token,
-        mandate: None,
-        next: None,
-        appointed_ms: 0,
-        paused_by: None,
-        pauses: 0,
-        is_halted: false,
-        transfers: 0,
-        next_burn: 0,
-        pending: 0,
-        minted: 0,
-        released: 0,
-        day: 0,
-        sent_today: 0,
-        released_today: 0,
-    });
-    require(context, bridge.token == token, "the bridge already has another token")?;
+    let mut bridge = context
+        .get(&BRIDGE, &())
+        .filter(|bridge| bridge.mandate.is_some())
+        .unwrap_or(Bridge {
+            ledger: context.chain.0.0,
+            token,
+            mandate: None,
+            next: None,
+            appointed_ms: 0,
+            paused_by: None,
+            pauses: 0,
+            is_halted: false,
+            transfers: 0,
+            next_burn: 0,
+            pending: 0,
+            minted: 0,
+            released: 0,
+            day: 0,
+            sent_today: 0,
+            released_today: 0,
+        });
+    require(
+        context,
+        bridge.token == token,
+        "the bridge already has another token",
+    )?;
     let number = add(bridge.mandate.as_ref().map_or(0, |old| old.number), 1)?;
     require(
         context,
@@ -59,7 +70,12 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
         !is_handing_over(context, &bridge),
         "both committees have signed an earlier appointment; relay it, or wait until it is 7 days old",
     )?;
-    let Mandate { signers, minimum, daily_limit, .. } = &mandate;
+    let Mandate {
+        signers,
+        minimum,
+        daily_limit,
+        ..
+    } = &mandate;
     let is_bounded = (*minimum.max(&1)..=minimum.saturating_mul(MAX_PER_DAY)).contains(daily_limit);
     require(
         context,
@@ -68,13 +84,21 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
     )?;
     // An account has one vote in a handover, so it cannot sign with an old and a new key.
     let is_consistent = |old: &Signatory| {
-        signers.iter().all(|new| (new.account == old.account) == (new.address == old.address))
+        signers
+            .iter()
+            .all(|new| (new.account == old.account) == (new.address == old.address))
     };
-    let addresses = [EvmAddress::default()].into_iter().chain(signers.iter().map(|signer| signer.address));
+    let addresses = [EvmAddress::default()]
+        .into_iter()
+        .chain(signers.iter().map(|signer| signer.address));
     let is_sound = (4..=21).contains(&signers.len())
         && addresses.is_sorted_by(|one, next| one < next)
         && BTreeSet::from_iter(signers.iter().map(|signer| signer.account)).len() == signers.len()
-        && bridge.mandate.iter().flat_map(|old| &old.signers).all(is_consistent);
+        && bridge
+            .mandate
+            .iter()
+            .flat_map(|old| &old.signers)
+            .all(is_consistent);
     ensure(is_sound, Error::WeakCommittee)?;
     for signer in signers {
         context.check_account(&signer.account)?;
@@ -89,7 +113,13 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
 }
 
 pub(super) fn pause(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
-    ensure(bridge.mandate.as_ref().is_some_and(|mandate| mandate.has(&context.sender)), Error::NotSigner)?;
+    ensure(
+        bridge
+            .mandate
+            .as_ref()
+            .is_some_and(|mandate| mandate.has(&context.sender)),
+        Error::NotSigner,
+    )?;
     bridge.paused_by = Some(context.sender);
     bridge.pauses = add(bridge.pauses, 1)?;
     context.delete(&VOTES, &Matter::Resumption);
@@ -102,38 +132,57 @@ fn deciders<'a>(
     bridge: &'a Bridge,
     attestation: &Attestation,
 ) -> Option<&'a Mandate> {
-    let open = |id| context.get(&TRANSFERS, id).filter(|transfer| transfer.progress == Progress::Open);
+    let open = |id| {
+        context
+            .get(&TRANSFERS, id)
+            .filter(|transfer| transfer.progress == Progress::Open)
+    };
     match attestation {
         Attestation::Approve { transfer, .. } | Attestation::Minted { transfer } => {
             open(transfer).and(bridge.open_mandate())
         }
-        Attestation::Expired { transfer, time_s, .. } => {
-            open(transfer).filter(|transfer| *time_s > transfer.deadline_s).and(bridge.open_mandate())
-        }
+        Attestation::Expired {
+            transfer, time_s, ..
+        } => open(transfer)
+            .filter(|transfer| *time_s > transfer.deadline_s)
+            .and(bridge.open_mandate()),
         Attestation::Burnt { number, .. } => bridge.open_mandate().filter(|_| {
             number.saturating_sub(bridge.next_burn) < MAX_ATTESTATIONS as u64
                 && context.get(&BURNS, number).is_none()
         }),
-        Attestation::Endorse { .. } => {
-            bridge.next.as_ref().and(bridge.mandates().find(|mandate| mandate.has(&context.sender)))
+        Attestation::Endorse { .. } => bridge.next.as_ref().and(
+            bridge
+                .mandates()
+                .find(|mandate| mandate.has(&context.sender)),
+        ),
+        Attestation::Installed { token, mandate } => bridge
+            .next
+            .as_ref()
+            .filter(|next| *next == mandate && *token == bridge.token),
+        Attestation::Resume { pause, .. } => {
+            bridge.mandate.as_ref().filter(|_| *pause == bridge.pauses)
         }
-        Attestation::Installed { token, mandate } => {
-            bridge.next.as_ref().filter(|next| *next == mandate && *token == bridge.token)
-        }
-        Attestation::Resume { pause, .. } => bridge.mandate.as_ref().filter(|_| *pause == bridge.pauses),
     }
 }
 
 /// Stores the sender's vote in place of its earlier one, and returns whether a quorum agrees.
 fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestation) -> bool {
     let signer = context.sender;
-    let Some(mandate) = deciders(context, bridge, attestation).filter(|mandate| mandate.has(&signer)) else {
+    let Some(mandate) =
+        deciders(context, bridge, attestation).filter(|mandate| mandate.has(&signer))
+    else {
         return false;
     };
     let matter = attestation.matter();
     let mut votes = context.get(&VOTES, &matter).unwrap_or_default();
-    votes.retain(|vote| vote.signer != signer && bridge.mandates().any(|mandate| mandate.has(&vote.signer)));
-    votes.push(Vote { signer, committee: mandate.number, attestation: attestation.clone() });
+    votes.retain(|vote| {
+        vote.signer != signer && bridge.mandates().any(|mandate| mandate.has(&vote.signer))
+    });
+    votes.push(Vote {
+        signer,
+        committee: mandate.number,
+        attestation: attestation.clone(),
+    });
     context.put(&VOTES, &matter, &votes);
     votes.retain(|vote| {
         mandate.has(&vote.signer)
@@ -142,11 +191,27 @@ fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestatio
     votes.len() >= quorum(mandate.signers.len())
 }
 
-pub(super) fn attest(context: &mut Context<'_, '_>, bridge: &mut Bridge, all: Vec<Attestation>) -> Outcome {
-    ensure(bridge.mandates().any(|mandate| mandate.has(&context.sender)), Error::NotSigner)?;
+pub(super) fn attest(
+    context: &mut Context<'_, '_>,
+    bridge: &mut Bridge,
+    all: Vec<Attestation>,
+) -> Outcome {
+    ensure(
+        bridge
+            .mandates()
+            .any(|mandate| mandate.has(&context.sender)),
+        Error::NotSigner,
+    )?;
     let is_valid = all.len() <= MAX_ATTESTATIONS
-        && all.iter().filter_map(Attestation::signature).all(|signature| signature.len() == SIGNATURE_BYTES);
-    require(context, is_valid, "an action has at most 32 attestations, and a signature has 65 bytes")?;
+        && all
+            .iter()
+            .filter_map(Attestation::signature)
+            .all(|signature| signature.len() == SIGNATURE_BYTES);
+    require(
+        context,
+        is_valid,
+        "an action has at most 32 attestations, and a signature has 65 bytes",
+    )?;
     for attestation in all {
         if !vote(context, bridge, &attestation) {
             continue;
@@ -164,7 +229,16 @@ pub(super) fn attest(context: &mut Context<'_, '_>, bridge: &mut Bridge, all: Ve
                 transfers::close(context, bridge, transfer, Progress::Refunded)?
             }
             Attestation::Burnt { number, to, units } => {
-                transfers::confirm_burn(context, bridge, number, Burn { to, units, released: 0 });
+                transfers::confirm_burn(
+                    context,
+                    bridge,
+                    number,
+                    Burn {
+                        to,
+                        units,
+                        released: 0,
+                    },
+                );
             }
             Attestation::Installed { .. } => {
                 bridge.mandate = bridge.next.take();

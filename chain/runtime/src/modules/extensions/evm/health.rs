@@ -20,20 +20,31 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
     let mut found = Vec::new();
     let mut services = Vec::new();
     if let Some(bridge) = state.get(&BRIDGE, &())? {
-        found.extend(bridge.is_halted.then(|| "the bridge is halted until the council reopens it".into()));
         found.extend(
-            bridge.paused_by.map(|signer| format!("signer {} has paused the bridge", signer.address())),
+            bridge
+                .is_halted
+                .then(|| "the bridge is halted until the council reopens it".into()),
+        );
+        found.extend(
+            bridge
+                .paused_by
+                .map(|signer| format!("signer {} has paused the bridge", signer.address())),
         );
         let late = bridge.next.filter(|_| age(bridge.appointed_ms) > STUCK_MS);
-        found.extend(
-            late.map(|next| format!("committee {} has not taken office within an hour", next.number)),
-        );
+        found.extend(late.map(|next| {
+            format!(
+                "committee {} has not taken office within an hour",
+                next.number
+            )
+        }));
         let waiting = page(state, &WAITING, 0..=u64::MAX.into(), 1)?
             .pop()
             .filter(|at_ms| age(*at_ms) > DAY_MS + STUCK_MS);
         found.extend(waiting.map(|_| "a burn has waited for its release for over a day".into()));
         for (id, _) in page(state, &OPEN, 0..=u64::MAX.into(), 1)? {
-            let stuck = state.get(&TRANSFERS, &id)?.filter(|transfer| age(transfer.sent_ms) > STUCK_MS);
+            let stuck = state
+                .get(&TRANSFERS, &id)?
+                .filter(|transfer| age(transfer.sent_ms) > STUCK_MS);
             found.extend(stuck.map(|_| format!("transfer {id} has been open for over an hour")));
         }
         services.extend(
@@ -45,27 +56,40 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
         );
     }
     for vault in page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)? {
-        let is_active =
-            state.get(&MEMBERS, &vault.gateway)?.is_some_and(|member| member.status == Status::Active);
+        let is_active = state
+            .get(&MEMBERS, &vault.gateway)?
+            .is_some_and(|member| member.status == Status::Active);
         // An inactive gateway's vault still takes deposits.
-        let is_running =
-            state.get(&REPORTS, &vault.gateway)?.is_some_and(|(at_ms, _)| age(at_ms) <= 3 * REPORT_EVERY_MS);
+        let is_running = state
+            .get(&REPORTS, &vault.gateway)?
+            .is_some_and(|(at_ms, _)| age(at_ms) <= 3 * REPORT_EVERY_MS);
         services.extend((is_active || is_running).then_some(("stablecoin gateway", vault.gateway)));
         for oldest in page(state, &WITHDRAWALS, positions(vault.member, 0), 1)? {
-            let is_stuck =
-                age(oldest.until_ms.saturating_sub(state.value(&DEADLINE)?.saturating_mul(1000))) > STUCK_MS;
+            let is_stuck = age(oldest
+                .until_ms
+                .saturating_sub(state.value(&DEADLINE)?.saturating_mul(1000)))
+                > STUCK_MS;
             found.extend(is_stuck.then(|| {
-                format!("a withdrawal has waited for {} for over an hour", vault.gateway.address())
+                format!(
+                    "a withdrawal has waited for {} for over an hour",
+                    vault.gateway.address()
+                )
             }));
         }
     }
     for (role, account) in services {
-        match state.get(&REPORTS, &account)?.filter(|(at_ms, _)| age(*at_ms) <= 3 * REPORT_EVERY_MS) {
+        match state
+            .get(&REPORTS, &account)?
+            .filter(|(at_ms, _)| age(*at_ms) <= 3 * REPORT_EVERY_MS)
+        {
             Some((_, true)) => {}
-            Some((_, false)) => found.push(format!("{role} {} reports a problem", account.address())),
-            None => {
-                found.push(format!("{role} {} has not reported in the last 30 minutes", account.address()))
+            Some((_, false)) => {
+                found.push(format!("{role} {} reports a problem", account.address()))
             }
+            None => found.push(format!(
+                "{role} {} has not reported in the last 30 minutes",
+                account.address()
+            )),
         }
     }
     Ok(found)

@@ -18,8 +18,8 @@ use self::error::Error;
 pub use self::health::{REPORT_EVERY_MS, problems};
 pub use self::query::{OpenTransfer, Overview};
 pub use self::state::{
-    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound, Progress,
-    Signatory, TRANSFERS, Token, VAULTS, Vault, VaultQuote, Vote, quorum,
+    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound,
+    Progress, Signatory, TRANSFERS, Token, VAULTS, Vault, VaultQuote, Vote, quorum,
 };
 use self::state::{LOCKED, OPEN, REPORTS};
 use crate::members::{self, Role};
@@ -36,7 +36,11 @@ fn open_vault(
     address: EvmAddress,
     quote: VaultQuote,
 ) -> Outcome {
-    require(context, quote.decimals <= 18, "a price has at most 18 decimals")?;
+    require(
+        context,
+        quote.decimals <= 18,
+        "a price has at most 18 decimals",
+    )?;
     let gateway = members::active(context, &context.sender, Role::Gateway)?;
     let at = Position(gateway.id.into());
     // A second vault would not know which payouts the first has made.
@@ -45,15 +49,23 @@ fn open_vault(
     context.put(
         &VAULTS,
         &at,
-        &Vault { gateway: gateway.account, member: gateway.id, evm_chain, address, quote, first_payout },
+        &Vault {
+            gateway: gateway.account,
+            member: gateway.id,
+            evm_chain,
+            address,
+            quote,
+            first_payout,
+        },
     );
     Ok(())
 }
 
 fn report(context: &mut Context<'_, '_>, is_healthy: bool) -> Outcome {
     let sender = context.sender;
-    let is_signer =
-        context.get(&BRIDGE, &()).is_some_and(|bridge| bridge.mandates().any(|mandate| mandate.has(&sender)));
+    let is_signer = context
+        .get(&BRIDGE, &())
+        .is_some_and(|bridge| bridge.mandates().any(|mandate| mandate.has(&sender)));
     let vault = members::member(context, &sender)
         .ok()
         .and_then(|member| context.get(&VAULTS, &Position(member.id.into())));
@@ -78,27 +90,37 @@ impl Module for Evm {
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        ensure(act.electorate().is_none() || context.sender == wmall_ledger::council(), Code::NotCouncil)?;
+        ensure(
+            act.electorate().is_none() || context.sender == wmall_ledger::council(),
+            Code::NotCouncil,
+        )?;
         match act {
             Act::Appoint { token, mandate } => committee::appoint(context, token, mandate),
             Act::Halt { is_halted } => transfers::update(context, |_, bridge| {
                 bridge.is_halted = is_halted;
                 Ok(())
             }),
-            Act::Send { to, units, timeout_s, ref reference } => {
-                once(context, reference, &act.body(), |context| {
-                    transfers::send(context, to, units, timeout_s)
-                })
-            }
-            Act::Attest(all) => {
-                transfers::update(context, |context, bridge| committee::attest(context, bridge, all))
-            }
-            Act::Cover { units } => {
-                transfers::update(context, |context, bridge| transfers::cover(context, bridge, units))
-            }
+            Act::Send {
+                to,
+                units,
+                timeout_s,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                transfers::send(context, to, units, timeout_s)
+            }),
+            Act::Attest(all) => transfers::update(context, |context, bridge| {
+                committee::attest(context, bridge, all)
+            }),
+            Act::Cover { units } => transfers::update(context, |context, bridge| {
+                transfers::cover(context, bridge, units)
+            }),
             Act::Pause => transfers::update(context, committee::pause),
             Act::Report { is_healthy } => report(context, is_healthy),
-            Act::OpenVault { evm_chain, address, quote } => open_vault(context, evm_chain, address, quote),
+            Act::OpenVault {
+                evm_chain,
+                address,
+                quote,
+            } => open_vault(context, evm_chain, address, quote),
         }
     }
 
@@ -114,7 +136,14 @@ impl Module for Evm {
     ) -> Result<(), wmall_ledger::BadGenesis> {
         launch.run(EVM_MODULE, |context| {
             if let Some(bridge) = context.get(&BRIDGE, &()) {
-                context.put(&BRIDGE, &(), &Bridge { is_halted: true, ..bridge });
+                context.put(
+                    &BRIDGE,
+                    &(),
+                    &Bridge {
+                        is_halted: true,
+                        ..bridge
+                    },
+                );
             }
             Ok(())
         })
@@ -128,7 +157,8 @@ impl Module for Evm {
             .into_iter()
             .map(|(id, _)| state.get(&TRANSFERS, &id))
             .collect::<Read<Vec<_>>>()?;
-        let holds = sum(open.iter().flatten().map(|transfer| transfer.units)) == bridge.pending.into()
+        let holds = sum(open.iter().flatten().map(|transfer| transfer.units))
+            == bridge.pending.into()
             && bridge.released <= bridge.minted
             && balance(state, &pot(EVM_MODULE, LOCKED), wmall)? >= bridge.locked().into();
         Ok((!holds).then(|| "the transfers do not add up, or are not covered".into()))

@@ -67,9 +67,19 @@ impl ModuleQuery for Query {
             })),
             Self::Open { from } => {
                 let mut open = Vec::new();
-                for (id, _) in page(state, &OPEN, from.into()..=u64::MAX.into(), MAX_ATTESTATIONS)? {
-                    let votes = [votes(Matter::Approval(id))?, votes(Matter::Outcome(id))?].concat();
-                    open.extend(state.get(&TRANSFERS, &id)?.map(|transfer| OpenTransfer { transfer, votes }));
+                for (id, _) in page(
+                    state,
+                    &OPEN,
+                    from.into()..=u64::MAX.into(),
+                    MAX_ATTESTATIONS,
+                )? {
+                    let votes =
+                        [votes(Matter::Approval(id))?, votes(Matter::Outcome(id))?].concat();
+                    open.extend(
+                        state
+                            .get(&TRANSFERS, &id)?
+                            .map(|transfer| OpenTransfer { transfer, votes }),
+                    );
                 }
                 Response::Open(open)
             }

@@ -121,9 +121,13 @@ impl Bridge {
     /// Returns its state in words.
     pub fn state(&self) -> &'static str {
         match self {
-            Self { is_halted: true, .. } => "halted",
+            Self {
+                is_halted: true, ..
+            } => "halted",
             Self { mandate: None, .. } => "unconfirmed",
-            Self { paused_by: Some(_), .. } => "paused",
+            Self {
+                paused_by: Some(_), ..
+            } => "paused",
             _ => "open",
         }
     }
@@ -135,12 +139,16 @@ impl Bridge {
 
     /// Returns the WMALL that backs the token and the open transfers.
     pub fn locked(&self) -> u64 {
-        self.minted.saturating_sub(self.released).saturating_add(self.pending)
+        self.minted
+            .saturating_sub(self.released)
+            .saturating_add(self.pending)
     }
 
     /// Returns the committee in office, unless the bridge is paused or halted.
     pub fn open_mandate(&self) -> Option<&Mandate> {
-        self.mandate.as_ref().filter(|_| self.paused_by.is_none() && !self.is_halted)
+        self.mandate
+            .as_ref()
+            .filter(|_| self.paused_by.is_none() && !self.is_halted)
     }
 
     /// Returns the committee in office, and then the next one.
@@ -213,7 +221,11 @@ pub enum Attestation {
     /// The transfer is minted.
     Minted { transfer: TransactionId },
     /// The transfer is not minted in this block, whose time is past the deadline.
-    Expired { transfer: TransactionId, block: u64, time_s: u64 },
+    Expired {
+        transfer: TransactionId,
+        block: u64,
+        time_s: u64,
+    },
     /// Tokens were burnt.
     Burnt {
         number: u64,
@@ -316,7 +328,9 @@ pub struct Vault {
 }
 
 /// A vault's terms, for wallets without an EVM node.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct VaultQuote {
     /// The stablecoin.
     pub coin: EvmAddress,

@@ -3,7 +3,8 @@
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    BRIDGE, BURNS, Bridge, Burn, LOCKED, Matter, OPEN, Outbound, Progress, TRANSFERS, VOTES, WAITING,
+    BRIDGE, BURNS, Bridge, Burn, LOCKED, Matter, OPEN, Outbound, Progress, TRANSFERS, VOTES,
+    WAITING,
 };
 use crate::members;
 use crate::modules::prelude::*;
@@ -15,7 +16,16 @@ const MAX_RELEASES: usize = 64;
 fn load(context: &Context<'_, '_>) -> Outcome<Bridge> {
     let bridge = context.get(&BRIDGE, &()).ok_or(Error::NoBridge)?;
     let day = context.time.0 / DAY_MS;
-    Ok(if bridge.day == day { bridge } else { Bridge { day, sent_today: 0, released_today: 0, ..bridge } })
+    Ok(if bridge.day == day {
+        bridge
+    } else {
+        Bridge {
+            day,
+            sent_today: 0,
+            released_today: 0,
+            ..bridge
+        }
+    })
 }
 
 /// Changes the bridge, and then releases the burns that can be paid.
@@ -30,18 +40,29 @@ pub(super) fn update(
     Ok(())
 }
 
-pub(super) fn send(context: &mut Context<'_, '_>, to: EvmAddress, units: u64, timeout_s: u32) -> Outcome {
+pub(super) fn send(
+    context: &mut Context<'_, '_>,
+    to: EvmAddress,
+    units: u64,
+    timeout_s: u32,
+) -> Outcome {
     let mut bridge = load(context)?;
     ensure(bridge.mandate.is_some(), Error::NoBridge)?;
     let mandate = bridge.open_mandate().ok_or(Error::Paused)?;
     let left = mandate.daily_limit.saturating_sub(bridge.sent_today);
     if !(mandate.minimum..=left).contains(&units) {
-        return Err(
-            Error::OutsideLimits { minimum: in_wmall(&mandate.minimum), left: in_wmall(&left) }.into()
-        );
+        return Err(Error::OutsideLimits {
+            minimum: in_wmall(&mandate.minimum),
+            left: in_wmall(&left),
+        }
+        .into());
     }
     let is_account = ![EvmAddress::default(), bridge.token.address].contains(&to);
-    require(context, is_account, "the recipient is the zero address, or the token itself")?;
+    require(
+        context,
+        is_account,
+        "the recipient is the zero address, or the token itself",
+    )?;
     require(
         context,
         (60..=7 * DAY_S).contains(&timeout_s.into()),
@@ -60,7 +81,11 @@ pub(super) fn send(context: &mut Context<'_, '_>, to: EvmAddress, units: u64, ti
         progress: Progress::Open,
     };
     context.put(&TRANSFERS, &transfer.id, &transfer);
-    context.put(&OPEN, &Position(transfer.number.into()), &(transfer.id, sender));
+    context.put(
+        &OPEN,
+        &Position(transfer.number.into()),
+        &(transfer.id, sender),
+    );
     bridge.transfers = add(bridge.transfers, 1)?;
     bridge.pending = add(bridge.pending, units)?;
     bridge.sent_today = add(bridge.sent_today, units)?;
@@ -79,7 +104,14 @@ pub(super) fn close(
     let (_, sender) = context.get(&OPEN, &at).ok_or(Code::Malformed)?;
     context.delete(&OPEN, &at);
     context.delete(&VOTES, &Matter::Approval(id));
-    context.put(&TRANSFERS, &id, &Outbound { progress, ..transfer });
+    context.put(
+        &TRANSFERS,
+        &id,
+        &Outbound {
+            progress,
+            ..transfer
+        },
+    );
     bridge.pending = bridge.pending.saturating_sub(transfer.units);
     if progress == Progress::Minted {
         bridge.minted = add(bridge.minted, transfer.units)?;
@@ -103,7 +135,12 @@ pub(super) fn cover(context: &mut Context<'_, '_>, bridge: &mut Bridge, units: u
 }
 
 /// Records a burn. If no account can have the recipient's id, the WMALL stays locked.
-pub(super) fn confirm_burn(context: &mut Context<'_, '_>, bridge: &mut Bridge, number: u64, burn: Burn) {
+pub(super) fn confirm_burn(
+    context: &mut Context<'_, '_>,
+    bridge: &mut Bridge,
+    number: u64,
+    burn: Burn,
+) {
     context.put(&BURNS, &number, &burn);
     if context.check_account(&burn.to).is_ok() {
         context.put(&WAITING, &Position(number.into()), &{ context.time.0 });
@@ -115,19 +152,26 @@ pub(super) fn confirm_burn(context: &mut Context<'_, '_>, bridge: &mut Bridge, n
 
 /// Pays the waiting burns in order, up to the daily limit. It never pays from open transfers, which may be refunded.
 fn release(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
-    let Some(limit) = bridge.open_mandate().map(|mandate| mandate.daily_limit) else { return Ok(()) };
+    let Some(limit) = bridge.open_mandate().map(|mandate| mandate.daily_limit) else {
+        return Ok(());
+    };
     let waiting = context.scan(&WAITING, 0..=u64::MAX.into(), MAX_RELEASES);
     let mut again_ms = (waiting.len() == MAX_RELEASES).then_some(context.time.0);
     for (at, _) in waiting {
         let number = at.0 as u64;
         let mut burn = context.get(&BURNS, &number).ok_or(Code::Malformed)?;
-        let room =
-            limit.saturating_sub(bridge.released_today).min(bridge.minted.saturating_sub(bridge.released));
+        let room = limit
+            .saturating_sub(bridge.released_today)
+            .min(bridge.minted.saturating_sub(bridge.released));
         if let units @ 1.. = burn.units.saturating_sub(burn.released).min(room) {
             let locked = context.pot(LOCKED);
             pay(context, &locked, &burn.to, listed(context)?, units)?;
             members::refill(context, burn.to)?;
-            for total in [&mut burn.released, &mut bridge.released, &mut bridge.released_today] {
+            for total in [
+                &mut burn.released,
+                &mut bridge.released,
+                &mut bridge.released_today,
+            ] {
                 *total = add(*total, units)?;
             }
             context.put(&BURNS, &number, &burn);

@@ -13,7 +13,11 @@ use crate::point::in_point;
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
     /// Sells up to 8 kinds of points, and pays a bill. It fails after `until_ms`, when the till no longer waits.
-    Pay { bill: Bill, convert: Vec<Conversion>, until_ms: u64 },
+    Pay {
+        bill: Bill,
+        convert: Vec<Conversion>,
+        until_ms: u64,
+    },
 }
 
 impl Act {
@@ -40,12 +44,35 @@ pub enum Event {
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
-        let Self::Pay { bill: Bill { merchant, reference, units, in_points }, convert, .. } = self;
-        let amount = if *in_points { points_of(merchant, units) } else { in_point(units) };
-        let points = Part::list(convert.iter().map(|sale| points_of(&sale.merchant, &sale.units)));
+        let Self::Pay {
+            bill:
+                Bill {
+                    merchant,
+                    reference,
+                    units,
+                    in_points,
+                },
+            convert,
+            ..
+        } = self;
+        let amount = if *in_points {
+            points_of(merchant, units)
+        } else {
+            in_point(units)
+        };
+        let points = Part::list(
+            convert
+                .iter()
+                .map(|sale| points_of(&sale.merchant, &sale.units)),
+        );
         match convert.is_empty() {
             true => say!("[Pay|Paid] {amount} at {merchant}", amount, merchant),
-            false => say!("[Pay|Paid] {amount} at {merchant}, converting {points}", amount, merchant, points),
+            false => say!(
+                "[Pay|Paid] {amount} at {merchant}, converting {points}",
+                amount,
+                merchant,
+                points
+            ),
         }
         .reference(reference)
     }
@@ -58,7 +85,10 @@ impl Action for Act {
     /// The action does not name its assets, so this counts it for any.
     fn outgoing(&self, _: AssetId) -> u64 {
         let Self::Pay { bill, convert, .. } = self;
-        convert.iter().map(|sale| sale.units).fold(bill.units, u64::max)
+        convert
+            .iter()
+            .map(|sale| sale.units)
+            .fold(bill.units, u64::max)
     }
 
     fn is_exit(&self) -> bool {

@@ -26,19 +26,40 @@ impl Module for Bills {
     type Query = query::Query;
     type Section = NoSection;
 
-    fn run(Act::Pay { bill, convert, until_ms }: Act, context: &mut Context<'_, '_>) -> Outcome {
+    fn run(
+        Act::Pay {
+            bill,
+            convert,
+            until_ms,
+        }: Act,
+        context: &mut Context<'_, '_>,
+    ) -> Outcome {
         let payer = context.sender;
-        let Bill { merchant, units, .. } = bill;
+        let Bill {
+            merchant, units, ..
+        } = bill;
         if let Some(first) = context.get(&PAYMENTS, &bill) {
             ensure(first.payer == payer, Error::BillPaid)?;
             emit(context, Self::NAME, &Event::Repeated(first));
             return Ok(());
         }
         ensure(context.time.0 <= until_ms, Error::BillExpired)?;
-        require(context, is_text(&bill.reference, MAX_REFERENCE), REFERENCE_RULE)?;
+        require(
+            context,
+            is_text(&bill.reference, MAX_REFERENCE),
+            REFERENCE_RULE,
+        )?;
         require(context, units > 0, AMOUNT_RULE)?;
-        require(context, payer != merchant, "a merchant cannot pay its own bill")?;
-        let max = if bill.in_points { 0 } else { mall::MAX_CONVERSIONS };
+        require(
+            context,
+            payer != merchant,
+            "a merchant cannot pay its own bill",
+        )?;
+        let max = if bill.in_points {
+            0
+        } else {
+            mall::MAX_CONVERSIONS
+        };
         require(
             context,
             convert.len() <= max,
@@ -51,23 +72,39 @@ impl Module for Bills {
             mall::sell_all(context, convert)?;
             pay(context, &payer, &merchant, point::point(context)?, units)?;
         }
-        let payment = Payment { merchant, payer, transaction: context.id, at_ms: context.time.0 };
+        let payment = Payment {
+            merchant,
+            payer,
+            transaction: context.id,
+            at_ms: context.time.0,
+        };
         context.put(&PAYMENTS, &bill, &payment);
         Ok(())
     }
 
     /// Only auditors get a proof of absence, because it can contain another bill's payment.
     fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
-        let value = if PAYMENTS.contains(key) { state.0.get(key)? } else { None };
+        let value = if PAYMENTS.contains(key) {
+            state.0.get(key)?
+        } else {
+            None
+        };
         let payment = value.and_then(|value| decode::<Payment>(&value).ok());
-        Ok(payment.iter().flat_map(|paid| [paid.merchant, paid.payer].map(Audience::Account)).collect())
+        Ok(payment
+            .iter()
+            .flat_map(|paid| [paid.merchant, paid.payer].map(Audience::Account))
+            .collect())
     }
 
     fn first_use(receipt: &Receipt) -> Option<TransactionId> {
-        events_in(BILLS_MODULE, receipt).next().map(|Event::Repeated(first)| first.transaction)
+        events_in(BILLS_MODULE, receipt)
+            .next()
+            .map(|Event::Repeated(first)| first.transaction)
     }
 
     fn describe_event(_: Event) -> Option<Message> {
-        Some(message!("The reference was used before, so nothing changed"))
+        Some(message!(
+            "The reference was used before, so nothing changed"
+        ))
     }
 }

@@ -21,6 +21,8 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Read<Option<Payment>> {
         let Self::Payment { bill, party } = self;
-        Ok(state.get(&PAYMENTS, &bill)?.filter(|paid| [paid.merchant, paid.payer].contains(&party)))
+        Ok(state
+            .get(&PAYMENTS, &bill)?
+            .filter(|paid| [paid.merchant, paid.payer].contains(&party)))
     }
 }

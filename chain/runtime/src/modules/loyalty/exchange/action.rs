@@ -69,7 +69,12 @@ impl Act {
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Event {
     /// The rate of these points from now on.
-    Rate { asset: AssetId, mode: FeeMode, current: Posted, next: Option<Posted> },
+    Rate {
+        asset: AssetId,
+        mode: FeeMode,
+        current: Posted,
+        next: Option<Posted>,
+    },
     /// The sender sold `units` of points, and received `point` units of POINT.
     Sold {
         asset: AssetId,
@@ -97,38 +102,75 @@ impl Event {
 
 impl Action for Act {
     fn describe(&self, done: Option<&Receipt>) -> Description {
-        let (point_traded, points_bought) = match done.and_then(|receipt| Event::of(receipt).last()) {
+        let (point_traded, points_bought) = match done.and_then(|receipt| Event::of(receipt).last())
+        {
             Some(Event::Sold { point, .. }) => (Some(in_point(&point)), None),
-            Some(Event::Bought { asset, units, point }) => {
-                (Some(in_point(&point)), Some(amount(&asset, &units)))
-            }
+            Some(Event::Bought {
+                asset,
+                units,
+                point,
+            }) => (Some(in_point(&point)), Some(amount(&asset, &units))),
             _ => (None, None),
         };
         let at_least = |limit: Part| message!("at least {limit}", limit).into();
         match self {
-            Self::SetRate { merchant, price, .. } => say!(
+            Self::SetRate {
+                merchant, price, ..
+            } => say!(
                 "[Post|Posted] a rate of {price} per point of {merchant}",
                 price = as_price(price),
                 merchant
             ),
             Self::SetMode { merchant, mode } => {
-                say!("Set the fee mode of {merchant} to {mode}", merchant, mode = Part::term(mode))
+                say!(
+                    "Set the fee mode of {merchant} to {mode}",
+                    merchant,
+                    mode = Part::term(mode)
+                )
             }
-            Self::Sell { merchant, units, limit, reference } => {
+            Self::Sell {
+                merchant,
+                units,
+                limit,
+                reference,
+            } => {
                 let price = point_traded.unwrap_or(at_least(in_point(limit)));
-                say!("[Sell|Sold] {amount} for {price}", amount = points_of(merchant, units), price)
-                    .reference(reference)
+                say!(
+                    "[Sell|Sold] {amount} for {price}",
+                    amount = points_of(merchant, units),
+                    price
+                )
+                .reference(reference)
             }
-            Self::Buy { merchant, units, limit, reference } => {
-                let price =
-                    point_traded.unwrap_or(message!("at most {limit}", limit = in_point(limit)).into());
-                say!("[Buy|Bought] {amount} for {price}", amount = points_of(merchant, units), price)
-                    .reference(reference)
+            Self::Buy {
+                merchant,
+                units,
+                limit,
+                reference,
+            } => {
+                let price = point_traded
+                    .unwrap_or(message!("at most {limit}", limit = in_point(limit)).into());
+                say!(
+                    "[Buy|Bought] {amount} for {price}",
+                    amount = points_of(merchant, units),
+                    price
+                )
+                .reference(reference)
             }
-            Self::Convert { from, to, units, limit, reference } => {
+            Self::Convert {
+                from,
+                to,
+                units,
+                limit,
+                reference,
+            } => {
                 let result = points_bought.unwrap_or(at_least(points_of(to, limit)));
-                say!("[Convert|Converted] {amount} to {result}", amount = points_of(from, units), result)
-                    .reference(reference)
+                say!(
+                    "[Convert|Converted] {amount} to {result}",
+                    amount = points_of(from, units),
+                    result
+                )
+                .reference(reference)
             }
         }
     }
@@ -146,14 +188,18 @@ impl Action for Act {
     /// The actions do not name their assets, so this counts them for any.
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
-            Self::Sell { units, .. } | Self::Convert { units, .. } | Self::Buy { limit: units, .. } => units,
+            Self::Sell { units, .. }
+            | Self::Convert { units, .. }
+            | Self::Buy { limit: units, .. } => units,
             Self::SetRate { .. } | Self::SetMode { .. } => 0,
         }
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        matches!(self, Self::SetRate { .. } | Self::SetMode { .. })
-            .then_some(Visibility { audience: Audience::Everyone, is_batch: false })
+        matches!(self, Self::SetRate { .. } | Self::SetMode { .. }).then_some(Visibility {
+            audience: Audience::Everyone,
+            is_batch: false,
+        })
     }
 
     fn is_exit(&self) -> bool {

@@ -57,13 +57,31 @@ impl Market {
                 _ => {}
             }
         }
-        Ok(Self::new(program, &rate, now_ms, context.parameter(&FEE), context.parameter(&SPREAD)))
+        Ok(Self::new(
+            program,
+            &rate,
+            now_ms,
+            context.parameter(&FEE),
+            context.parameter(&SPREAD),
+        ))
     }
 
-    fn post(&self, context: &mut Context<'_, '_>, kind: LineKind, units: u64, points: u64) -> Outcome {
+    fn post(
+        &self,
+        context: &mut Context<'_, '_>,
+        kind: LineKind,
+        units: u64,
+        points: u64,
+    ) -> Outcome {
         settlement::post(
             context,
-            Posting { merchant: self.program.merchant, kind, units, points, fee_bps: self.fee_bps },
+            Posting {
+                merchant: self.program.merchant,
+                kind,
+                units,
+                points,
+                fee_bps: self.fee_bps,
+            },
         )
     }
 
@@ -80,28 +98,70 @@ impl Market {
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
         self.post(context, LineKind::PointsSold, value, units)?;
-        pay_income(context, &seller, Some(self.program.merchant), value.saturating_sub(point))?;
-        count_fee(context, self.program.merchant, Some(seller), value.saturating_sub(point))?;
-        Ok(Proceeds { point, is_refund: refund.is_some() })
+        pay_income(
+            context,
+            &seller,
+            Some(self.program.merchant),
+            value.saturating_sub(point),
+        )?;
+        count_fee(
+            context,
+            self.program.merchant,
+            Some(seller),
+            value.saturating_sub(point),
+        )?;
+        Ok(Proceeds {
+            point,
+            is_refund: refund.is_some(),
+        })
     }
 
     pub(super) fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<Proceeds> {
         let proceeds = self.take(context, units)?;
-        emit(context, NAME, &Event::Sold { asset: self.program.asset, units, point: proceeds.point });
+        emit(
+            context,
+            NAME,
+            &Event::Sold {
+                asset: self.program.asset,
+                units,
+                point: proceeds.point,
+            },
+        );
         Ok(proceeds)
     }
 
     /// Buys points for the sender, and returns their cost.
     pub(super) fn buy(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
-        let (value, point) =
-            self.purchase_price(BPS).cost(units).zip(self.ask().cost(units)).ok_or(Code::Overflow)?;
+        let (value, point) = self
+            .purchase_price(BPS)
+            .cost(units)
+            .zip(self.ask().cost(units))
+            .ok_or(Code::Overflow)?;
         ensure(units != 0, Error::TradeTooSmall)?;
         let buyer = context.sender;
         self.post(context, LineKind::PointsBought, value, units)?;
-        pay_income(context, &buyer, Some(self.program.merchant), point.saturating_sub(value))?;
-        count_fee(context, self.program.merchant, Some(buyer), point.saturating_sub(value))?;
+        pay_income(
+            context,
+            &buyer,
+            Some(self.program.merchant),
+            point.saturating_sub(value),
+        )?;
+        count_fee(
+            context,
+            self.program.merchant,
+            Some(buyer),
+            point.saturating_sub(value),
+        )?;
         points::issue_bought(context, &self.program.merchant, units)?;
-        emit(context, NAME, &Event::Bought { asset: self.program.asset, units, point });
+        emit(
+            context,
+            NAME,
+            &Event::Bought {
+                asset: self.program.asset,
+                units,
+                point,
+            },
+        );
         Ok(point)
     }
 }
@@ -116,13 +176,26 @@ pub(super) fn change_rate(
     merchant: &AccountId,
     change: impl FnOnce(&mut Context<'_, '_>, Option<Rate>) -> Outcome<Rate>,
 ) -> Outcome {
-    let right = if context.protocol() >= 4 { Right::Rates } else { Right::Finance };
+    let right = if context.protocol() >= 4 {
+        Right::Rates
+    } else {
+        Right::Finance
+    };
     check_standing(context, &members::authorize(context, merchant, right)?)?;
     let asset = points::program(context, merchant)?.asset;
     let before = context.get(&RATES, merchant);
     let rate = change(context, before)?;
     context.put(&RATES, merchant, &rate);
-    emit(context, NAME, &Event::Rate { asset, mode: rate.mode, current: rate.current, next: rate.next });
+    emit(
+        context,
+        NAME,
+        &Event::Rate {
+            asset,
+            mode: rate.mode,
+            current: rate.current,
+            next: rate.next,
+        },
+    );
     Ok(())
 }
 
@@ -132,16 +205,37 @@ pub(super) fn post_price(
     price: u64,
     valid_for_ms: u64,
 ) -> Outcome<Rate> {
-    require(context, PRICES.contains(&price), "a rate is between 0.000001 and 1000000 POINT per point")?;
+    require(
+        context,
+        PRICES.contains(&price),
+        "a rate is between 0.000001 and 1000000 POINT per point",
+    )?;
     let now_ms = context.time.0;
     let max_s = context.parameter(&MAX_VALIDITY);
     let rule = format!("a rate is valid for 1 ms to {max_s} s (exchange.max_validity_s)");
-    require(context, (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms), &rule)?;
-    let from = |from_ms: u64| Posted { price, from_ms, until_ms: from_ms.saturating_add(valid_for_ms) };
-    let Some(mut rate) = rate else {
-        return Ok(Rate { mode: FeeMode::Settled, current: from(now_ms), next: None, recent: Vec::new() });
+    require(
+        context,
+        (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms),
+        &rule,
+    )?;
+    let from = |from_ms: u64| Posted {
+        price,
+        from_ms,
+        until_ms: from_ms.saturating_add(valid_for_ms),
     };
-    rate.post(from(after(context, &DELAY)), now_ms, context.parameter(&MAX_CHANGE))?;
+    let Some(mut rate) = rate else {
+        return Ok(Rate {
+            mode: FeeMode::Settled,
+            current: from(now_ms),
+            next: None,
+            recent: Vec::new(),
+        });
+    };
+    rate.post(
+        from(after(context, &DELAY)),
+        now_ms,
+        context.parameter(&MAX_CHANGE),
+    )?;
     Ok(rate)
 }
 
@@ -152,7 +246,11 @@ pub(super) fn convert(
     units: u64,
     limit: u64,
 ) -> Outcome {
-    require(context, from != to, "a conversion needs two different merchants")?;
+    require(
+        context,
+        from != to,
+        "a conversion needs two different merchants",
+    )?;
     let from = Market::open(context, from, false)?;
     let to = Market::open(context, to, true)?;
     let proceeds = from.sell(context, units)?;

@@ -17,18 +17,39 @@ pub(crate) struct Market {
 }
 
 impl Market {
-    pub(super) fn new(program: Program, rate: &Rate, now_ms: u64, fee_bps: u64, spread_bps: u64) -> Self {
-        let (fee_bps, spread_bps) =
-            if rate.mode == FeeMode::Settled { (fee_bps, 0) } else { (0, spread_bps) };
+    pub(super) fn new(
+        program: Program,
+        rate: &Rate,
+        now_ms: u64,
+        fee_bps: u64,
+        spread_bps: u64,
+    ) -> Self {
+        let (fee_bps, spread_bps) = if rate.mode == FeeMode::Settled {
+            (fee_bps, 0)
+        } else {
+            (0, spread_bps)
+        };
         let price = rate.at(now_ms).price;
-        Self { program, price, purchase_price: rate.at(u64::MAX).price.max(price), fee_bps, spread_bps }
+        Self {
+            program,
+            price,
+            purchase_price: rate.at(u64::MAX).price.max(price),
+            fee_bps,
+            spread_bps,
+        }
     }
 
     /// Returns the market at a time, even if its rate is stale.
-    pub(crate) fn read(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Option<Self>> {
+    pub(crate) fn read(
+        state: &impl Source,
+        merchant: &AccountId,
+        now_ms: u64,
+    ) -> Read<Option<Self>> {
         let fee_bps = state.value(&FEE)?;
         let spread_bps = state.value(&SPREAD)?;
-        let found = state.entry(&PROGRAMS, merchant)?.zip(state.entry(&RATES, merchant)?);
+        let found = state
+            .entry(&PROGRAMS, merchant)?
+            .zip(state.entry(&RATES, merchant)?);
         Ok(found.map(|(program, rate)| Self::new(program, &rate, now_ms, fee_bps, spread_bps)))
     }
 
@@ -57,6 +78,10 @@ impl Market {
 
     /// Returns an amount of POINT with the merchant's fee on it, rounded up.
     pub(crate) fn with_fee(&self, units: u64) -> u64 {
-        units.saturating_add(units.saturating_sub(portion(units, BPS.saturating_sub(self.fee_bps), BPS)))
+        units.saturating_add(units.saturating_sub(portion(
+            units,
+            BPS.saturating_sub(self.fee_bps),
+            BPS,
+        )))
     }
 }

@@ -47,40 +47,74 @@ impl Module for Exchange {
         };
         let body = act.body();
         match act {
-            Act::SetRate { merchant, price, valid_for_ms } => {
-                change_rate(context, &merchant, |context, rate| {
-                    post_price(context, rate, price, valid_for_ms)
+            Act::SetRate {
+                merchant,
+                price,
+                valid_for_ms,
+            } => change_rate(context, &merchant, |context, rate| {
+                post_price(context, rate, price, valid_for_ms)
+            }),
+            Act::SetMode { merchant, mode } => change_rate(context, &merchant, |_, rate| {
+                Ok(Rate {
+                    mode,
+                    ..rate.ok_or(Error::NoRate)?
                 })
-            }
-            Act::SetMode { merchant, mode } => {
-                change_rate(context, &merchant, |_, rate| Ok(Rate { mode, ..rate.ok_or(Error::NoRate)? }))
-            }
-            Act::Sell { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+            }),
+            Act::Sell {
+                merchant,
+                units,
+                reference,
+                ..
+            } => once(context, &reference, &body, |context| {
                 let proceeds = Market::open(context, &merchant, false)?.sell(context, units)?;
                 proceeds.within_limit(context, proceeds.point >= limit)
             }),
-            Act::Buy { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+            Act::Buy {
+                merchant,
+                units,
+                reference,
+                ..
+            } => once(context, &reference, &body, |context| {
                 within_limit(Market::open(context, &merchant, true)?.buy(context, units)? <= limit)
             }),
-            Act::Convert { from, to, units, reference, .. } => {
-                once(context, &reference, &body, |context| convert(context, &from, &to, units, limit))
-            }
+            Act::Convert {
+                from,
+                to,
+                units,
+                reference,
+                ..
+            } => once(context, &reference, &body, |context| {
+                convert(context, &from, &to, units, limit)
+            }),
         }
     }
 
     fn describe_event(event: Event) -> Option<Message> {
         Some(match event {
-            Event::Sold { asset, units, point } => message!(
+            Event::Sold {
+                asset,
+                units,
+                point,
+            } => message!(
                 "{amount} sold for {price}",
                 amount = amount(&asset, &units),
                 price = in_point(&point)
             ),
-            Event::Bought { asset, units, point } => message!(
+            Event::Bought {
+                asset,
+                units,
+                point,
+            } => message!(
                 "{amount} bought for {price}",
                 amount = amount(&asset, &units),
                 price = in_point(&point)
             ),
-            Event::Rate { asset, current, next, .. } => {
+            Event::Rate {
+                asset,
+                current,
+                next,
+                ..
+            } => {
                 let Posted { price, from_ms, .. } = next.unwrap_or(current);
                 message!(
                     "1 {asset} is {price} from {time}",

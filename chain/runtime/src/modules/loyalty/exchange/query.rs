@@ -41,16 +41,24 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Rate(merchant) => Response::Rate(state.get(&RATES, &merchant)?),
-            Self::Quote { from, to, units, at_ms } => {
+            Self::Quote {
+                from,
+                to,
+                units,
+                at_ms,
+            } => {
                 let read = |merchant: Option<AccountId>| {
-                    merchant.map(|id| Market::read(&state, &id, at_ms)).transpose()
+                    merchant
+                        .map(|id| Market::read(&state, &id, at_ms))
+                        .transpose()
                 };
                 Response::Quote(match (read(from)?, read(to)?) {
                     (Some(Some(from)), None) => from.bid().proceeds(units),
                     (None, Some(Some(to))) => to.ask().cost(units),
-                    (Some(Some(from)), Some(Some(to))) => {
-                        from.bid().proceeds(units).and_then(|point| to.ask().affordable(point))
-                    }
+                    (Some(Some(from)), Some(Some(to))) => from
+                        .bid()
+                        .proceeds(units)
+                        .and_then(|point| to.ask().affordable(point)),
                     _ => None,
                 })
             }

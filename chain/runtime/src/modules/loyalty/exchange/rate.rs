@@ -53,13 +53,18 @@ pub struct Rate {
 impl Rate {
     /// Returns the price in force at a time, which may be stale.
     pub fn at(&self, now_ms: u64) -> Posted {
-        self.next.filter(|next| next.from_ms <= now_ms).unwrap_or(self.current)
+        self.next
+            .filter(|next| next.from_ms <= now_ms)
+            .unwrap_or(self.current)
     }
 
     /// Posts a price, which replaces any pending change. The current price is extended instead.
     pub(super) fn post(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
         if let Some(next) = self.next.take().filter(|next| next.from_ms <= now_ms) {
-            self.recent.push(Posted { until_ms: next.from_ms, ..self.current });
+            self.recent.push(Posted {
+                until_ms: next.from_ms,
+                ..self.current
+            });
             self.current = next;
         }
         let is_within_a_day = |old: &Posted, of: u64| old.until_ms.saturating_add(DAY_MS) > of;
@@ -69,8 +74,9 @@ impl Rate {
             self.current.until_ms = self.current.until_ms.max(until_ms);
             return Ok(());
         }
-        let is_steep =
-            |old: &Posted| product(old.price.abs_diff(new.price), BPS) > product(old.price, max_change_bps);
+        let is_steep = |old: &Posted| {
+            product(old.price.abs_diff(new.price), BPS) > product(old.price, max_change_bps)
+        };
         if self
             .recent
             .iter()
@@ -109,20 +115,36 @@ impl Price {
 
     /// Returns the POINT paid out for units of points, rounded down.
     pub fn proceeds(self, units: u64) -> Option<u64> {
-        self.numerator.checked_mul(units.into())?.checked_div(self.denominator)?.try_into().ok()
+        self.numerator
+            .checked_mul(units.into())?
+            .checked_div(self.denominator)?
+            .try_into()
+            .ok()
     }
 
     /// Returns the POINT charged for units of points, rounded up.
     pub fn cost(self, units: u64) -> Option<u64> {
-        self.numerator.checked_mul(units.into())?.div_ceil(self.denominator).try_into().ok()
+        self.numerator
+            .checked_mul(units.into())?
+            .div_ceil(self.denominator)
+            .try_into()
+            .ok()
     }
 
     /// Returns the most units of points whose cost is within `budget`.
     pub fn affordable(self, budget: u64) -> Option<u64> {
-        self.denominator.checked_mul(budget.into())?.checked_div(self.numerator)?.try_into().ok()
+        self.denominator
+            .checked_mul(budget.into())?
+            .checked_div(self.numerator)?
+            .try_into()
+            .ok()
     }
 }
 
 pub(crate) fn as_price(price: &u64) -> Part {
-    Part::Quantity { units: *price, decimals: PRICE_DECIMALS, unit: "POINT".into() }
+    Part::Quantity {
+        units: *price,
+        decimals: PRICE_DECIMALS,
+        unit: "POINT".into(),
+    }
 }

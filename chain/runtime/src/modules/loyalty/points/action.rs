@@ -19,7 +19,10 @@ pub enum Act {
         fingerprint: [u8; 32],
     },
     /// A merchant or its till records up to 256 entries: all of them, or none.
-    Record { merchant: AccountId, entries: Vec<Entry> },
+    Record {
+        merchant: AccountId,
+        entries: Vec<Entry>,
+    },
     /// A customer spends points from a wallet on goods. The reference is required.
     Redeem {
         merchant: AccountId,
@@ -28,7 +31,11 @@ pub enum Act {
         reference: String,
     },
     /// A merchant or its till offers to link a member number to a wallet.
-    OfferLink { merchant: AccountId, member: MemberId, account: AccountId },
+    OfferLink {
+        merchant: AccountId,
+        member: MemberId,
+        account: AccountId,
+    },
     /// A customer accepts an offer, or collects the balance of a number that is already linked.
     AcceptLink { merchant: AccountId },
     /// A customer moves points from a wallet back to its member number. The reference is optional.
@@ -72,23 +79,49 @@ impl Act {
 fn describe_change(merchant: &AccountId, change: &Change) -> Description {
     let points = |units| points_of(merchant, units);
     match change {
-        Change::Award { customer: Customer::Account(to), units } => {
-            say!("[Award|Awarded] {amount} to {to}", amount = points(units), to)
+        Change::Award {
+            customer: Customer::Account(to),
+            units,
+        } => {
+            say!(
+                "[Award|Awarded] {amount} to {to}",
+                amount = points(units),
+                to
+            )
         }
         Change::Award { units, .. } => {
-            say!("[Award|Awarded] {amount} to a member number", amount = points(units))
+            say!(
+                "[Award|Awarded] {amount} to a member number",
+                amount = points(units)
+            )
         }
-        Change::Reverse { sale, units: Some(units) } => {
-            say!("[Take|Took] back {amount} of the sale {sale}", amount = points(units), sale)
+        Change::Reverse {
+            sale,
+            units: Some(units),
+        } => {
+            say!(
+                "[Take|Took] back {amount} of the sale {sale}",
+                amount = points(units),
+                sale
+            )
         }
         Change::Reverse { sale, .. } => {
-            say!("[Take|Took] back the remaining points of the sale {sale}", sale)
+            say!(
+                "[Take|Took] back the remaining points of the sale {sale}",
+                sale
+            )
         }
         Change::Deduct { units, .. } => {
-            say!("[Take|Took] back {amount} from a member number", amount = points(units))
+            say!(
+                "[Take|Took] back {amount} from a member number",
+                amount = points(units)
+            )
         }
         Change::Redeem { units, .. } => {
-            say!("[Redeem|Redeemed] {amount} of a member number", amount = points(units))
+            say!(
+                "[Redeem|Redeemed] {amount} of a member number",
+                amount = points(units)
+            )
         }
     }
 }
@@ -97,36 +130,71 @@ impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
             Self::Create { symbol, name, .. } => {
-                say!("[Create|Created] the points {symbol} ({name})", symbol, name)
+                say!(
+                    "[Create|Created] the points {symbol} ({name})",
+                    symbol,
+                    name
+                )
             }
             Self::Record { merchant, entries } => match &entries[..] {
                 [entry] => describe_change(merchant, &entry.change).reference(&entry.reference),
                 all => {
-                    say!("[Record|Recorded] {count} till entries of {merchant}", count = all.len(), merchant)
+                    say!(
+                        "[Record|Recorded] {count} till entries of {merchant}",
+                        count = all.len(),
+                        merchant
+                    )
                 }
             },
-            Self::Redeem { merchant, units, reference } => say!(
+            Self::Redeem {
+                merchant,
+                units,
+                reference,
+            } => say!(
                 "[Redeem|Redeemed] {amount} at {merchant}",
                 amount = points_of(merchant, units),
                 merchant
             )
             .reference(reference),
-            Self::OfferLink { merchant, account, .. } => {
-                say!("[Offer|Offered] {account} a link to a membership of {merchant}", account, merchant)
+            Self::OfferLink {
+                merchant, account, ..
+            } => {
+                say!(
+                    "[Offer|Offered] {account} a link to a membership of {merchant}",
+                    account,
+                    merchant
+                )
             }
-            Self::AcceptLink { merchant } => say!("[Link|Linked] a membership of {merchant}", merchant),
-            Self::Return { merchant, units, reference } => {
-                say!("[Return|Returned] {amount} to a member number", amount = points_of(merchant, units))
-                    .reference(reference)
+            Self::AcceptLink { merchant } => {
+                say!("[Link|Linked] a membership of {merchant}", merchant)
             }
+            Self::Return {
+                merchant,
+                units,
+                reference,
+            } => say!(
+                "[Return|Returned] {amount} to a member number",
+                amount = points_of(merchant, units)
+            )
+            .reference(reference),
             Self::Claim { merchant, sale, .. } => {
-                say!("[Collect|Collected] the points of receipt {sale} of {merchant}", sale, merchant)
+                say!(
+                    "[Collect|Collected] the points of receipt {sale} of {merchant}",
+                    sale,
+                    merchant
+                )
             }
             Self::SetPending { seconds } => {
-                say!("[Keep|Kept] new awards pending for {seconds} seconds", seconds)
+                say!(
+                    "[Keep|Kept] new awards pending for {seconds} seconds",
+                    seconds
+                )
             }
             Self::Rekey { moves, .. } => {
-                say!("[Move|Moved] {count} member numbers to a new secret", count = moves.len())
+                say!(
+                    "[Move|Moved] {count} member numbers to a new secret",
+                    count = moves.len()
+                )
             }
         }
     }
@@ -136,15 +204,31 @@ impl Action for Act {
             Self::SetPending { .. } | Self::Rekey { .. } | Self::Create { .. } => Vec::new(),
             Self::Record { merchant, entries } => {
                 let wallet = |entry: Entry| match entry.change {
-                    Change::Award { customer: Customer::Account(account), .. } => Some(account),
+                    Change::Award {
+                        customer: Customer::Account(account),
+                        ..
+                    } => Some(account),
                     _ => None,
                 };
-                entries.into_iter().filter_map(wallet).chain([merchant]).collect()
+                entries
+                    .into_iter()
+                    .filter_map(wallet)
+                    .chain([merchant])
+                    .collect()
             }
-            Self::OfferLink { merchant, account, .. } | Self::Claim { merchant, voucher: account, .. } => {
+            Self::OfferLink {
+                merchant, account, ..
+            }
+            | Self::Claim {
+                merchant,
+                voucher: account,
+                ..
+            } => {
                 vec![merchant, account]
             }
-            Self::Redeem { merchant, .. } | Self::AcceptLink { merchant } | Self::Return { merchant, .. } => {
+            Self::Redeem { merchant, .. }
+            | Self::AcceptLink { merchant }
+            | Self::Return { merchant, .. } => {
                 vec![merchant]
             }
         }
@@ -152,23 +236,46 @@ impl Action for Act {
 
     /// The actions do not name their asset, so this counts them for any.
     fn outgoing(&self, _: AssetId) -> u64 {
-        if let Self::Redeem { units, .. } | Self::Return { units, .. } = self { *units } else { 0 }
+        if let Self::Redeem { units, .. } | Self::Return { units, .. } = self {
+            *units
+        } else {
+            0
+        }
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        let Self::Record { merchant, entries } = self else { return None };
-        Some(Visibility { audience: Audience::Account(*merchant), is_batch: entries.len() > 1 })
+        let Self::Record { merchant, entries } = self else {
+            return None;
+        };
+        Some(Visibility {
+            audience: Audience::Account(*merchant),
+            is_batch: entries.len() > 1,
+        })
     }
 
     fn cosigner(&self) -> Option<AccountId> {
-        if let Self::Claim { voucher, .. } = self { Some(*voucher) } else { None }
+        if let Self::Claim { voucher, .. } = self {
+            Some(*voucher)
+        } else {
+            None
+        }
     }
 
     fn since(&self) -> u16 {
-        if matches!(self, Self::SetPending { .. } | Self::Rekey { .. } | Self::Claim { .. }) { 4 } else { 0 }
+        if matches!(
+            self,
+            Self::SetPending { .. } | Self::Rekey { .. } | Self::Claim { .. }
+        ) {
+            4
+        } else {
+            0
+        }
     }
 
     fn is_exit(&self) -> bool {
-        matches!(self, Self::Redeem { .. } | Self::Return { .. } | Self::AcceptLink { .. })
+        matches!(
+            self,
+            Self::Redeem { .. } | Self::Return { .. } | Self::AcceptLink { .. }
+        )
     }
 }

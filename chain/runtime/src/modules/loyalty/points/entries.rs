@@ -4,8 +4,8 @@ use super::error::Error;
 use super::links::on_other_card;
 use super::pending::{self, Sale};
 use super::state::{
-    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PENDING, PROGRAMS, Program,
-    Recorded, Totals, program,
+    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PENDING, PROGRAMS,
+    Program, Recorded, Totals, program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -16,7 +16,12 @@ use crate::settlement::check_standing;
 pub const MAX_ENTRIES: usize = 256;
 
 /// Issues points. The ledger requires the module to have named its issuing account.
-pub(super) fn issue(context: &mut Context<'_, '_>, to: &AccountId, asset: AssetId, units: u64) -> Outcome {
+pub(super) fn issue(
+    context: &mut Context<'_, '_>,
+    to: &AccountId,
+    asset: AssetId,
+    units: u64,
+) -> Outcome {
     context.pot(ISSUER);
     if units > 0 {
         context.issue(to, asset, units)?;
@@ -48,7 +53,12 @@ fn award(
 }
 
 /// Burns up to `units` under a member number, and returns how many were missing.
-fn burn_held(context: &mut Context<'_, '_>, card: &mut Card, asset: AssetId, units: u64) -> Outcome<u64> {
+fn burn_held(
+    context: &mut Context<'_, '_>,
+    card: &mut Card,
+    asset: AssetId,
+    units: u64,
+) -> Outcome<u64> {
     let taken = units.min(card.balance);
     let custody = context.pot(CUSTODY);
     if taken > 0 {
@@ -68,14 +78,19 @@ fn reverse(
     let mut missing = burn_held(context, card, asset, units)?;
     let wallet = match customer {
         Customer::Account(account) => Some((account, missing)),
-        Customer::Member(_) => card.account.map(|account| (account, missing.min(card.forwarded))),
+        Customer::Member(_) => card
+            .account
+            .map(|account| (account, missing.min(card.forwarded))),
     };
     if let Some((account, limit)) = wallet {
         let taken = limit.min(context.holding(&account, asset).balance);
         if taken > 0 {
             context.reclaim(&account, asset, taken)?;
         }
-        (missing, card.forwarded) = (missing.saturating_sub(taken), card.forwarded.saturating_sub(taken));
+        (missing, card.forwarded) = (
+            missing.saturating_sub(taken),
+            card.forwarded.saturating_sub(taken),
+        );
     }
     card.debt = add(card.debt, missing)?;
     Ok(())
@@ -90,8 +105,18 @@ fn take_from_sale(
     let sale = context.get(&ENTRIES, key).ok_or(Error::UnknownSale)?;
     let left = sale.reversible.ok_or(Error::UnknownSale)?;
     let units = units.unwrap_or(left);
-    let rest = left.checked_sub(units).filter(|_| left > 0).ok_or(Error::AboveSale)?;
-    context.put(&ENTRIES, key, &Recorded { reversible: Some(rest), ..sale });
+    let rest = left
+        .checked_sub(units)
+        .filter(|_| left > 0)
+        .ok_or(Error::AboveSale)?;
+    context.put(
+        &ENTRIES,
+        key,
+        &Recorded {
+            reversible: Some(rest),
+            ..sale
+        },
+    );
     Ok((sale.customer, units))
 }
 
@@ -114,18 +139,30 @@ pub(super) fn apply(
     require(context, units > 0, AMOUNT_RULE)?;
     let asset = program.asset;
     let is_pending = match (change, sale) {
-        (Change::Award { .. }, Some(sale)) => pending::defer(context, program, sale, customer, units)?,
-        (Change::Reverse { sale, .. }, _) => {
-            pending::reduce(context, program, &(program.merchant, sale.clone()), customer, units)
+        (Change::Award { .. }, Some(sale)) => {
+            pending::defer(context, program, sale, customer, units)?
         }
+        (Change::Reverse { sale, .. }, _) => pending::reduce(
+            context,
+            program,
+            &(program.merchant, sale.clone()),
+            customer,
+            units,
+        ),
         _ => false,
     };
-    let before = if context.protocol() >= 4 { Some(context.supply(asset)?) } else { None };
+    let before = if context.protocol() >= 4 {
+        Some(context.supply(asset)?)
+    } else {
+        None
+    };
     let card = Card::update(context, program, &customer, |context, card| {
         match change {
             _ if is_pending => {}
             Change::Award { .. } => award(context, card, asset, customer, units)?,
-            Change::Reverse { .. } | Change::Deduct { .. } => reverse(context, card, asset, customer, units)?,
+            Change::Reverse { .. } | Change::Deduct { .. } => {
+                reverse(context, card, asset, customer, units)?
+            }
             Change::Redeem { .. } if burn_held(context, card, asset, units)? > 0 => {
                 return Err(Error::TooFewPoints.into());
             }
@@ -135,11 +172,20 @@ pub(super) fn apply(
     })?;
     if let Some(before) = before {
         let moved = context.supply(asset)?.abs_diff(before);
-        let wallet = if let Customer::Account(account) = customer { Some(account) } else { card.account };
+        let wallet = if let Customer::Account(account) = customer {
+            Some(account)
+        } else {
+            card.account
+        };
         if let Some(wallet) = wallet.filter(|_| !matches!(change, Change::Award { .. })) {
             crate::settlement::trim_cover(context, program.merchant, wallet, moved, |context| {
-                let on_cards = card.balance.saturating_add(on_other_card(context, asset, wallet, customer));
-                context.holding(&wallet, asset).balance.saturating_add(on_cards)
+                let on_cards = card
+                    .balance
+                    .saturating_add(on_other_card(context, asset, wallet, customer));
+                context
+                    .holding(&wallet, asset)
+                    .balance
+                    .saturating_add(on_cards)
             })?;
         }
         Totals::update(context, &program.merchant, |totals| {
@@ -151,27 +197,61 @@ pub(super) fn apply(
             *total = total.wrapping_add(moved);
         });
     }
-    emit(context, NAME, &Event::Recorded { asset, customer, units, debt: card.debt });
+    emit(
+        context,
+        NAME,
+        &Event::Recorded {
+            asset,
+            customer,
+            units,
+            debt: card.debt,
+        },
+    );
     Ok((customer, units))
 }
 
 /// Records all entries in order, or none.
-pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entries: Vec<Entry>) -> Outcome {
+pub(super) fn record(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    entries: Vec<Entry>,
+) -> Outcome {
     let member = members::authorize(context, merchant, Right::Till)?;
-    require(context, (1..=MAX_ENTRIES).contains(&entries.len()), "an action has 1 to 256 entries")?;
+    require(
+        context,
+        (1..=MAX_ENTRIES).contains(&entries.len()),
+        "an action has 1 to 256 entries",
+    )?;
     let before = program(context, merchant)?;
     let standing = check_standing(context, &member);
     let mut program = before;
     let mut moved = 0u64;
     for entry in entries {
-        require(context, is_text(&entry.reference, MAX_REFERENCE), REFERENCE_RULE)?;
+        require(
+            context,
+            is_text(&entry.reference, MAX_REFERENCE),
+            REFERENCE_RULE,
+        )?;
         let content = entry.content();
         let key = (*merchant, entry.reference);
         match context.get(&ENTRIES, &key) {
-            Some(first @ Recorded { transaction, height, .. })
-                if first.content == content || repeats(context, program.asset, &entry.change, &first) =>
+            Some(
+                first @ Recorded {
+                    transaction,
+                    height,
+                    ..
+                },
+            ) if first.content == content
+                || repeats(context, program.asset, &entry.change, &first) =>
             {
-                emit(context, NAME, &Event::Repeated { transaction, height });
+                emit(
+                    context,
+                    NAME,
+                    &Event::Repeated {
+                        transaction,
+                        height,
+                    },
+                );
             }
             Some(_) => {
                 return Err(Error::EntryConflict { reference: key.1 }.into());
@@ -208,13 +288,18 @@ pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entrie
 /// Whether a change is the one that was recorded first, for a member number under another secret.
 fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &Recorded) -> bool {
     let mut change = change.clone();
-    let (Change::Award { customer: Customer::Member(member), .. }
+    let (Change::Award {
+        customer: Customer::Member(member),
+        ..
+    }
     | Change::Deduct { member, .. }
     | Change::Redeem { member, .. }) = &mut change
     else {
         return false;
     };
-    let Customer::Member(earlier) = first.customer else { return false };
+    let Customer::Member(earlier) = first.customer else {
+        return false;
+    };
     let given = Customer::Member(std::mem::replace(member, earlier));
     given.current(context, asset) == first.customer.current(context, asset)
         && crate::payments::content_of(&change) == first.content
@@ -222,16 +307,30 @@ fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &R
 
 /// Issues what is left of a pending award.
 pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
-    if members::member(context, &sale.0)?.check_not_suspended().is_err() {
+    if members::member(context, &sale.0)?
+        .check_not_suspended()
+        .is_err()
+    {
         pending::wait(context, sale, DAY_MS);
         return Ok(());
     }
-    let Recorded { customer, reversible, .. } = context.get(&ENTRIES, sale).ok_or(Error::UnknownSale)?;
+    let Recorded {
+        customer,
+        reversible,
+        ..
+    } = context.get(&ENTRIES, sale).ok_or(Error::UnknownSale)?;
     let units = reversible.unwrap_or(0);
     let mut program = program(context, &sale.0)?;
     context.delete(&PENDING, sale);
-    pending::count(context, &program, customer, |before| before.saturating_sub(units));
-    apply(context, &mut program, &Change::Award { customer, units }, None)?;
+    pending::count(context, &program, customer, |before| {
+        before.saturating_sub(units)
+    });
+    apply(
+        context,
+        &mut program,
+        &Change::Award { customer, units },
+        None,
+    )?;
     context.put(&PROGRAMS, &sale.0, &program);
     Ok(())
 }

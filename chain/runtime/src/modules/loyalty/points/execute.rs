@@ -5,14 +5,18 @@ use wmall_ledger::{AssetTerms, MAX_NAME};
 use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
-    CARDS, Customer, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId, MemberTotals,
-    NAME, PENDING_UNITS, PROGRAMS, Program, Totals, program,
+    CARDS, Customer, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId,
+    MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, Totals, program,
 };
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
 
 /// Issues points that the sender has bought. Only the exchange may call this.
-pub(crate) fn issue_bought(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(crate) fn issue_bought(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
     call(context, POINTS_MODULE, &(merchant, units))
 }
 
@@ -44,22 +48,53 @@ pub(super) fn create(
 ) -> Outcome {
     let merchant = members::active(context, &context.sender, Role::Merchant)?.account;
     ensure(program(context, &merchant).is_err(), Error::HasPoints)?;
-    let rule = "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
-    require(context, is_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS, rule)?;
+    let rule =
+        "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
+    require(
+        context,
+        is_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS,
+        rule,
+    )?;
     let issuer = context.pot(ISSUER);
-    let asset = context.create_asset(name, decimals, issuer).ok_or(Code::Overflow)?;
-    context.set_terms(asset, &AssetTerms { symbol, cap: None, freezable: false })?;
+    let asset = context
+        .create_asset(name, decimals, issuer)
+        .ok_or(Code::Overflow)?;
+    context.set_terms(
+        asset,
+        &AssetTerms {
+            symbol,
+            cap: None,
+            freezable: false,
+        },
+    )?;
     context.allow_reclaim(asset)?;
-    context.put(&PROGRAMS, &merchant, &Program { merchant, asset, decimals, fingerprint, held: 0, debt: 0 });
+    context.put(
+        &PROGRAMS,
+        &merchant,
+        &Program {
+            merchant,
+            asset,
+            decimals,
+            fingerprint,
+            held: 0,
+            debt: 0,
+        },
+    );
     context.put(&MERCHANTS, &Position(asset.0.into()), &merchant);
     emit(context, NAME, &Event::Created { merchant, asset });
     Ok(())
 }
 
-pub(super) fn burn_redeemed(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(super) fn burn_redeemed(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
     let holder = context.sender;
     context.burn(&holder, program(context, merchant)?.asset, units)?;
-    Totals::update(context, merchant, |totals| totals.redeemed = totals.redeemed.wrapping_add(units));
+    Totals::update(context, merchant, |totals| {
+        totals.redeemed = totals.redeemed.wrapping_add(units)
+    });
     Ok(())
 }
 
@@ -69,14 +104,22 @@ pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units:
 }
 
 /// Redeems the sender's points. Only the module `bills` may call this.
-pub(crate) fn redeem_for_bill(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(crate) fn redeem_for_bill(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
     call(context, POINTS_MODULE, &(merchant, units))?;
     crate::settlement::release_cover(context, merchant, units)
 }
 
 pub(super) fn set_pending(context: &mut Context<'_, '_>, seconds: u32) -> Outcome {
     let merchant = program(context, &context.sender)?.merchant;
-    require(context, u64::from(seconds) <= 366 * DAY_S, "awards stay pending for at most 366 days")?;
+    require(
+        context,
+        u64::from(seconds) <= 366 * DAY_S,
+        "awards stay pending for at most 366 days",
+    )?;
     Totals::update(context, &merchant, |totals| totals.pending_s = seconds);
     Ok(())
 }
@@ -87,13 +130,26 @@ pub(super) fn rekey(
     fingerprint: [u8; 32],
     moves: Vec<(MemberId, MemberId)>,
 ) -> Outcome {
-    let program = Program { fingerprint, ..program(context, &context.sender)? };
+    let program = Program {
+        fingerprint,
+        ..program(context, &context.sender)?
+    };
     let asset = program.asset;
-    require(context, moves.len() <= MAX_ENTRIES, "an action moves at most 256 cards")?;
+    require(
+        context,
+        moves.len() <= MAX_ENTRIES,
+        "an action moves at most 256 cards",
+    )?;
     for (old, new) in moves {
         let [from, to] = [old, new].map(|id| Customer::Member(id).current(context, asset));
-        require(context, to == Customer::Member(new), "this secret was replaced before; create a new one")?;
-        let Customer::Member(old) = from else { continue };
+        require(
+            context,
+            to == Customer::Member(new),
+            "this secret was replaced before; create a new one",
+        )?;
+        let Customer::Member(old) = from else {
+            continue;
+        };
         if from == to {
             continue;
         }
@@ -104,7 +160,9 @@ pub(super) fn rekey(
             card.debt = add(card.debt, newer.debt)?;
             card.offered = newer.offered.or(card.offered);
             if card.account.and(newer.account).is_some() {
-                MemberTotals::update(context, asset, |totals| totals.links = totals.links.saturating_sub(1));
+                MemberTotals::update(context, asset, |totals| {
+                    totals.links = totals.links.saturating_sub(1)
+                });
             }
             if newer.account.is_some() {
                 card.account = newer.account;
@@ -114,7 +172,11 @@ pub(super) fn rekey(
             context.delete(&CARDS, &from);
         }
         if let Some(units) = context.get(&PENDING_UNITS, &from) {
-            context.put(&PENDING_UNITS, &to, &add(units, context.get(&PENDING_UNITS, &to).unwrap_or(0))?);
+            context.put(
+                &PENDING_UNITS,
+                &to,
+                &add(units, context.get(&PENDING_UNITS, &to).unwrap_or(0))?,
+            );
             context.delete(&PENDING_UNITS, &from);
         }
         context.put(&MOVED, &(asset, old), &new);

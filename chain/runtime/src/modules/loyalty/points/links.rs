@@ -1,7 +1,9 @@
 //! Links member numbers to wallets, and moves points between the two.
 
 use super::error::Error;
-use super::state::{CARDS, CUSTODY, Card, Customer, Event, LINKS, MemberId, NAME, OFFERS, PROGRAMS, program};
+use super::state::{
+    CARDS, CUSTODY, Card, Customer, Event, LINKS, MemberId, NAME, OFFERS, PROGRAMS, program,
+};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 
@@ -16,16 +18,21 @@ pub(super) fn offer(
     let mut program = program(context, merchant)?;
     context.appoint(account);
     context.put(&OFFERS, &(program.asset, account), &member);
-    let balance = Card::update(context, &mut program, &Customer::Member(member), |context, card| {
-        if card.account.is_some_and(|linked| linked != account) && context.sender != *merchant {
-            return Err(context.reject(
-                crate::members::Error::NoRight.into(),
-                "only the merchant's own key can replace a link",
-            ));
-        }
-        card.offered = Some(account);
-        Ok(card.balance)
-    })?;
+    let balance = Card::update(
+        context,
+        &mut program,
+        &Customer::Member(member),
+        |context, card| {
+            if card.account.is_some_and(|linked| linked != account) && context.sender != *merchant {
+                return Err(context.reject(
+                    crate::members::Error::NoRight.into(),
+                    "only the merchant's own key can replace a link",
+                ));
+            }
+            card.offered = Some(account);
+            Ok(card.balance)
+        },
+    )?;
     // The offer hands over the balance, which therefore counts against a till's limit.
     members::spend(context, merchant, balance)
 }
@@ -40,48 +47,88 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     }
     let key = (program.asset, account);
     let is_open = |member: &MemberId| {
-        let card = context.get(&CARDS, &Customer::Member(*member).current(context, asset).position(asset));
+        let card = context.get(
+            &CARDS,
+            &Customer::Member(*member)
+                .current(context, asset)
+                .position(asset),
+        );
         card.is_some_and(|card| card.offered == Some(account))
     };
     let offered = context.get(&OFFERS, &key).filter(is_open);
-    let member = offered.or_else(|| context.get(&LINKS, &key)).ok_or(Error::NoLink)?;
-    Card::update(context, &mut program, &Customer::Member(member), |context, card| {
-        if card.account != Some(account) {
-            offered.ok_or(Error::NoLink)?;
-            if let Some(former) = card.account {
-                crate::settlement::move_cover(context, asset, former, Some(account), card.balance)?;
+    let member = offered
+        .or_else(|| context.get(&LINKS, &key))
+        .ok_or(Error::NoLink)?;
+    Card::update(
+        context,
+        &mut program,
+        &Customer::Member(member),
+        |context, card| {
+            if card.account != Some(account) {
+                offered.ok_or(Error::NoLink)?;
+                if let Some(former) = card.account {
+                    crate::settlement::move_cover(
+                        context,
+                        asset,
+                        former,
+                        Some(account),
+                        card.balance,
+                    )?;
+                }
+                (card.account, card.forwarded) = (Some(account), 0);
             }
-            (card.account, card.forwarded) = (Some(account), 0);
-        }
-        card.offered = card.offered.filter(|offered| *offered != account);
-        let units = std::mem::take(&mut card.balance);
-        let custody = context.pot(CUSTODY);
-        card.forwarded = card.forwarded.saturating_add(units);
-        if units > 0 {
-            context.transfer((&custody, &account), asset, units)?;
-        }
-        Ok(())
-    })?;
+            card.offered = card.offered.filter(|offered| *offered != account);
+            let units = std::mem::take(&mut card.balance);
+            let custody = context.pot(CUSTODY);
+            card.forwarded = card.forwarded.saturating_add(units);
+            if units > 0 {
+                context.transfer((&custody, &account), asset, units)?;
+            }
+            Ok(())
+        },
+    )?;
     context.delete(&OFFERS, &key);
     context.put(&LINKS, &key, &member);
     context.put(&PROGRAMS, merchant, &program);
-    emit(context, NAME, &Event::Linked { asset, member, account });
+    emit(
+        context,
+        NAME,
+        &Event::Linked {
+            asset,
+            member,
+            account,
+        },
+    );
     Ok(())
 }
 
 /// Moves points from the sender back to its member number. Bought points keep their cover.
-pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(super) fn give_back(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
     let mut program = program(context, merchant)?;
     let account = context.sender;
     let asset = program.asset;
     let custody = context.pot(CUSTODY);
-    let member = context.get(&LINKS, &(asset, account)).ok_or(Error::NoLink)?;
-    Card::update(context, &mut program, &Customer::Member(member), |context, card| {
-        ensure(card.account == Some(account), Error::NoLink)?;
-        context.transfer((&account, &custody), asset, units)?;
-        (card.balance, card.forwarded) = (add(card.balance, units)?, card.forwarded.saturating_sub(units));
-        Ok(())
-    })?;
+    let member = context
+        .get(&LINKS, &(asset, account))
+        .ok_or(Error::NoLink)?;
+    Card::update(
+        context,
+        &mut program,
+        &Customer::Member(member),
+        |context, card| {
+            ensure(card.account == Some(account), Error::NoLink)?;
+            context.transfer((&account, &custody), asset, units)?;
+            (card.balance, card.forwarded) = (
+                add(card.balance, units)?,
+                card.forwarded.saturating_sub(units),
+            );
+            Ok(())
+        },
+    )?;
     context.put(&PROGRAMS, merchant, &program);
     Ok(())
 }
@@ -93,9 +140,11 @@ pub(super) fn on_other_card(
     wallet: AccountId,
     customer: Customer,
 ) -> u64 {
-    let linked =
-        context.get(&LINKS, &(asset, wallet)).map(|member| Customer::Member(member).current(context, asset));
+    let linked = context
+        .get(&LINKS, &(asset, wallet))
+        .map(|member| Customer::Member(member).current(context, asset));
     let other = linked.filter(|linked| *linked != customer.current(context, asset));
     let card = other.and_then(|other| context.get(&CARDS, &other.position(asset)));
-    card.filter(|card| card.account == Some(wallet)).map_or(0, |card| card.balance)
+    card.filter(|card| card.account == Some(wallet))
+        .map_or(0, |card| card.balance)
 }

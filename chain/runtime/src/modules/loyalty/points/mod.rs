@@ -14,12 +14,15 @@ pub use self::action::Act;
 pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
 use self::execute::create;
-pub(crate) use self::execute::{award_purchase, issue_bought, record_for_contract, redeem_for_bill};
+pub(crate) use self::execute::{
+    award_purchase, issue_bought, record_for_contract, redeem_for_bill,
+};
 use self::query::Query;
 pub(crate) use self::state::program;
 pub use self::state::{
-    CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS, MEMBER_TOTALS,
-    MERCHANTS, MemberId, MemberTotals, PENDING_UNITS, PROGRAMS, Program, Recorded, members_account,
+    CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS,
+    MEMBER_TOTALS, MERCHANTS, MemberId, MemberTotals, PENDING_UNITS, PROGRAMS, Program, Recorded,
+    members_account,
 };
 pub(crate) use self::state::{TOTALS, Totals};
 use crate::modules::prelude::*;
@@ -42,27 +45,47 @@ impl Module for Points {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Create { symbol, name, decimals, fingerprint } => {
-                create(context, symbol, name, decimals, fingerprint)
-            }
+            Act::Create {
+                symbol,
+                name,
+                decimals,
+                fingerprint,
+            } => create(context, symbol, name, decimals, fingerprint),
             Act::Record { merchant, entries } => entries::record(context, &merchant, entries),
             Act::Redeem { units: 0, .. } | Act::Return { units: 0, .. } => {
                 require(context, false, AMOUNT_RULE)
             }
-            Act::Redeem { merchant, units, ref reference } => {
+            Act::Redeem {
+                merchant,
+                units,
+                ref reference,
+            } => {
                 require(context, !reference.is_empty(), REFERENCE_RULE)?;
-                once(context, reference, &act.body(), |context| execute::redeem(context, &merchant, units))
+                once(context, reference, &act.body(), |context| {
+                    execute::redeem(context, &merchant, units)
+                })
             }
-            Act::Claim { merchant, sale, voucher, units } => {
-                vouchers::claim(context, &(merchant, sale), voucher, units)
-            }
+            Act::Claim {
+                merchant,
+                sale,
+                voucher,
+                units,
+            } => vouchers::claim(context, &(merchant, sale), voucher, units),
             Act::SetPending { seconds } => execute::set_pending(context, seconds),
             Act::Rekey { fingerprint, moves } => execute::rekey(context, fingerprint, moves),
-            Act::OfferLink { merchant, member, account } => links::offer(context, &merchant, member, account),
+            Act::OfferLink {
+                merchant,
+                member,
+                account,
+            } => links::offer(context, &merchant, member, account),
             Act::AcceptLink { merchant } => links::accept(context, &merchant),
-            Act::Return { merchant, units, ref reference } => {
-                once(context, reference, &act.body(), |context| links::give_back(context, &merchant, units))
-            }
+            Act::Return {
+                merchant,
+                units,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                links::give_back(context, &merchant, units)
+            }),
         }
     }
 
@@ -86,7 +109,12 @@ impl Module for Points {
                 let (merchant, buyer, units) = decoded(request)?;
                 let mut program = program(context, &merchant)?;
                 let customer = Customer::Account(buyer);
-                entries::apply(context, &mut program, &Change::Award { customer, units }, None)?;
+                entries::apply(
+                    context,
+                    &mut program,
+                    &Change::Award { customer, units },
+                    None,
+                )?;
                 context.put(&PROGRAMS, &merchant, &program);
                 Ok(())
             }
@@ -96,36 +124,68 @@ impl Module for Points {
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
         for merchant in all(state, &MERCHANTS)? {
-            let Some(Program { asset, held, debt, .. }) = state.get(&PROGRAMS, &merchant)? else { continue };
+            let Some(Program {
+                asset, held, debt, ..
+            }) = state.get(&PROGRAMS, &merchant)?
+            else {
+                continue;
+            };
             let cards = page(state, &CARDS, positions(asset.0, 0), usize::MAX)?;
-            let pending = sum(page(state, &PENDING_UNITS, positions(asset.0, 0), usize::MAX)?);
-            if pending != state.get(&TOTALS, &merchant)?.unwrap_or_default().pending.into() {
-                return Ok(Some(format!("the pending awards of asset {asset} do not add up")));
-            }
-            let of_members = state.get(&MEMBER_TOTALS, &MemberTotals::position(asset))?.unwrap_or_default();
-            let links = cards.iter().filter(|card| card.account.is_some()).count() as u64;
-            if of_members.debt > debt || u128::from(of_members.pending) > pending || of_members.links > links
+            let pending = sum(page(
+                state,
+                &PENDING_UNITS,
+                positions(asset.0, 0),
+                usize::MAX,
+            )?);
+            if pending
+                != state
+                    .get(&TOTALS, &merchant)?
+                    .unwrap_or_default()
+                    .pending
+                    .into()
             {
-                return Ok(Some(format!("the totals of the member numbers of asset {asset} are too high")));
+                return Ok(Some(format!(
+                    "the pending awards of asset {asset} do not add up"
+                )));
             }
-            let totals =
-                (sum(cards.iter().map(|card| card.balance)), sum(cards.iter().map(|card| card.debt)));
+            let of_members = state
+                .get(&MEMBER_TOTALS, &MemberTotals::position(asset))?
+                .unwrap_or_default();
+            let links = cards.iter().filter(|card| card.account.is_some()).count() as u64;
+            if of_members.debt > debt
+                || u128::from(of_members.pending) > pending
+                || of_members.links > links
+            {
+                return Ok(Some(format!(
+                    "the totals of the member numbers of asset {asset} are too high"
+                )));
+            }
+            let totals = (
+                sum(cards.iter().map(|card| card.balance)),
+                sum(cards.iter().map(|card| card.debt)),
+            );
             if totals != (held.into(), debt.into())
                 || balance(state, &members_account(), asset)? < held.into()
             {
-                return Ok(Some(format!("the cards of asset {asset} do not add up, or are not covered")));
+                return Ok(Some(format!(
+                    "the cards of asset {asset} do not add up, or are not covered"
+                )));
             }
         }
         Ok(None)
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) =
-            CARDS.position_of(key).or(PENDING_UNITS.position_of(key)).or(MEMBER_TOTALS.position_of(key))
+        let Some(at) = CARDS
+            .position_of(key)
+            .or(PENDING_UNITS.position_of(key))
+            .or(MEMBER_TOTALS.position_of(key))
         else {
             return Ok(Vec::new());
         };
-        Ok(Vec::from_iter(state.get(&MERCHANTS, &group_of(at))?.map(Audience::Account)))
+        Ok(Vec::from_iter(
+            state.get(&MERCHANTS, &group_of(at))?.map(Audience::Account),
+        ))
     }
 
     fn owner_of(asset: AssetId, state: Reader<'_>) -> Result<Option<AccountId>, StateError> {
@@ -141,10 +201,20 @@ impl Module for Points {
 
     fn describe_event(event: Event) -> Option<Message> {
         Some(match event {
-            Event::Recorded { asset, units, debt: 0, .. } => {
-                message!("An entry of {amount} recorded", amount = amount(&asset, &units))
+            Event::Recorded {
+                asset,
+                units,
+                debt: 0,
+                ..
+            } => {
+                message!(
+                    "An entry of {amount} recorded",
+                    amount = amount(&asset, &units)
+                )
             }
-            Event::Recorded { asset, units, debt, .. } => message!(
+            Event::Recorded {
+                asset, units, debt, ..
+            } => message!(
                 "An entry of {amount} recorded; the customer owes {debt}",
                 amount = amount(&asset, &units),
                 debt = amount(&asset, &debt)

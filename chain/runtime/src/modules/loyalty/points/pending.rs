@@ -1,6 +1,8 @@
 //! Awards that wait for the end of a return period. Their points are issued only then.
 
-use super::state::{Customer, ENTRIES, MemberTotals, PENDING, PENDING_UNITS, Program, TOTALS, Totals};
+use super::state::{
+    Customer, ENTRIES, MemberTotals, PENDING, PENDING_UNITS, Program, TOTALS, Totals,
+};
 use crate::modules::prelude::*;
 
 /// A sale: its merchant and its reference.
@@ -12,21 +14,29 @@ pub(super) fn count(
     customer: Customer,
     change: impl Fn(u64) -> u64,
 ) {
-    let at = customer.current(context, program.asset).position(program.asset);
+    let at = customer
+        .current(context, program.asset)
+        .position(program.asset);
     match change(context.get(&PENDING_UNITS, &at).unwrap_or(0)) {
         0 => context.delete(&PENDING_UNITS, &at),
         units => context.put(&PENDING_UNITS, &at, &units),
     }
-    Totals::update(context, &program.merchant, |totals| totals.pending = change(totals.pending));
+    Totals::update(context, &program.merchant, |totals| {
+        totals.pending = change(totals.pending)
+    });
     if let Customer::Member(_) = customer {
-        MemberTotals::update(context, program.asset, |totals| totals.pending = change(totals.pending));
+        MemberTotals::update(context, program.asset, |totals| {
+            totals.pending = change(totals.pending)
+        });
     }
 }
 
 pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {
     let at = context.time.plus(ms);
     context.put(&PENDING, sale, &at.0);
-    Totals::update(context, &sale.0, |totals| totals.last_release_ms = totals.last_release_ms.max(at.0));
+    Totals::update(context, &sale.0, |totals| {
+        totals.last_release_ms = totals.last_release_ms.max(at.0)
+    });
     context.schedule_named(Priority::User, at, sale, encode(sale));
 }
 
@@ -38,15 +48,27 @@ pub(super) fn defer(
     customer: Customer,
     units: u64,
 ) -> Outcome<bool> {
-    let totals = if context.protocol() >= 4 { context.get(&TOTALS, &program.merchant) } else { None };
-    let Some(totals) = totals.filter(|totals| totals.pending_s > 0) else { return Ok(false) };
+    let totals = if context.protocol() >= 4 {
+        context.get(&TOTALS, &program.merchant)
+    } else {
+        None
+    };
+    let Some(totals) = totals.filter(|totals| totals.pending_s > 0) else {
+        return Ok(false);
+    };
     add(add(totals.pending, units)?, context.supply(program.asset)?)?;
     if let Customer::Account(account) = customer {
         context.check_account(&account)?;
         context.appoint(account);
     }
-    count(context, program, customer, |before| before.saturating_add(units));
-    wait(context, sale, u64::from(totals.pending_s).saturating_mul(1000));
+    count(context, program, customer, |before| {
+        before.saturating_add(units)
+    });
+    wait(
+        context,
+        sale,
+        u64::from(totals.pending_s).saturating_mul(1000),
+    );
     Ok(true)
 }
 
@@ -58,11 +80,19 @@ pub(super) fn reduce(
     customer: Customer,
     units: u64,
 ) -> bool {
-    let Some(at_ms) = (context.protocol() >= 4).then(|| context.get(&PENDING, sale)).flatten() else {
+    let Some(at_ms) = (context.protocol() >= 4)
+        .then(|| context.get(&PENDING, sale))
+        .flatten()
+    else {
         return false;
     };
-    count(context, program, customer, |before| before.saturating_sub(units));
-    if context.get(&ENTRIES, sale).is_some_and(|recorded| recorded.reversible == Some(0)) {
+    count(context, program, customer, |before| {
+        before.saturating_sub(units)
+    });
+    if context
+        .get(&ENTRIES, sale)
+        .is_some_and(|recorded| recorded.reversible == Some(0))
+    {
         context.cancel_named(Priority::User, Time(at_ms), sale);
         context.delete(&PENDING, sale);
     }

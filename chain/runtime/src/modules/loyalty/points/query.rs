@@ -1,8 +1,8 @@
 //! Queries of the points module.
 
 use super::state::{
-    CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MOVED, MemberId, PENDING_UNITS, PROGRAMS, Program,
-    Recorded,
+    CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MOVED, MemberId, PENDING_UNITS, PROGRAMS,
+    Program, Recorded,
 };
 use crate::modules::prelude::*;
 
@@ -17,11 +17,17 @@ pub(crate) enum Query {
     /// A customer's debt, and the balance and link of a member number.
     Card { asset: AssetId, customer: Customer },
     /// The first use of a merchant's reference.
-    Entry { merchant: AccountId, reference: String },
+    Entry {
+        merchant: AccountId,
+        reference: String,
+    },
     /// The units of an account's awards that are still pending.
     Pending { asset: AssetId, account: AccountId },
     /// The member number that is linked to a wallet, under the current secret.
-    Link { merchant: AccountId, account: AccountId },
+    Link {
+        merchant: AccountId,
+        account: AccountId,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -42,10 +48,17 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Program(_) | Self::Programs { .. } => Audience::Everyone,
-            Self::Card { customer: Customer::Account(account), .. }
+            Self::Card {
+                customer: Customer::Account(account),
+                ..
+            }
             | Self::Pending { account, .. }
-            | Self::Link { merchant: account, .. }
-            | Self::Entry { merchant: account, .. } => Audience::Account(account),
+            | Self::Link {
+                merchant: account, ..
+            }
+            | Self::Entry {
+                merchant: account, ..
+            } => Audience::Account(account),
             Self::Card { .. } => Audience::Auditors,
         }
     }
@@ -55,31 +68,45 @@ impl ModuleQuery for Query {
             Self::Program(merchant) => Response::Program(state.get(&PROGRAMS, &merchant)?),
             Self::Programs { from } => {
                 let merchants = page(state, &MERCHANTS, from.into()..=u32::MAX.into(), PAGE)?;
-                let programs =
-                    merchants.iter().filter_map(|merchant| state.get(&PROGRAMS, merchant).transpose());
+                let programs = merchants
+                    .iter()
+                    .filter_map(|merchant| state.get(&PROGRAMS, merchant).transpose());
                 Response::Programs(programs.collect::<Result<_, _>>()?)
             }
             Self::Pending { asset, account } => Response::Pending(
-                state.get(&PENDING_UNITS, &Customer::Account(account).position(asset))?.unwrap_or(0),
+                state
+                    .get(&PENDING_UNITS, &Customer::Account(account).position(asset))?
+                    .unwrap_or(0),
             ),
-            Self::Card { asset, customer } => {
-                Response::Card(state.get(&CARDS, &customer.position(asset))?.unwrap_or_default())
-            }
+            Self::Card { asset, customer } => Response::Card(
+                state
+                    .get(&CARDS, &customer.position(asset))?
+                    .unwrap_or_default(),
+            ),
             Self::Link { merchant, account } => Response::Link(link(state, &merchant, account)?),
-            Self::Entry { merchant, reference } => {
-                Response::Entry(state.get(&ENTRIES, &(merchant, reference))?)
-            }
+            Self::Entry {
+                merchant,
+                reference,
+            } => Response::Entry(state.get(&ENTRIES, &(merchant, reference))?),
         })
     }
 }
 
 fn link(state: Reader<'_>, merchant: &AccountId, account: AccountId) -> Read<Option<MemberId>> {
-    let Some(Program { asset, .. }) = state.get(&PROGRAMS, merchant)? else { return Ok(None) };
-    let Some(mut member) = state.get(&LINKS, &(asset, account))? else { return Ok(None) };
+    let Some(Program { asset, .. }) = state.get(&PROGRAMS, merchant)? else {
+        return Ok(None);
+    };
+    let Some(mut member) = state.get(&LINKS, &(asset, account))? else {
+        return Ok(None);
+    };
     for _ in 0..PAGE {
-        let Some(next) = state.get(&MOVED, &(asset, member))? else { break };
+        let Some(next) = state.get(&MOVED, &(asset, member))? else {
+            break;
+        };
         member = next;
     }
     let card = state.get(&CARDS, &Customer::Member(member).position(asset))?;
-    Ok(card.filter(|card| card.account == Some(account)).map(|_| member))
+    Ok(card
+        .filter(|card| card.account == Some(account))
+        .map(|_| member))
 }

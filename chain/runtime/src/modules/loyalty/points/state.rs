@@ -15,7 +15,8 @@ pub const CARDS: Table<Position, Card> = Table::new(POINTS_MODULE, "cards");
 /// The references that have been used, by merchant and text.
 pub const ENTRIES: Table<(AccountId, String), Recorded> = Table::new(POINTS_MODULE, "entries");
 /// The member numbers that were last offered to an account, and last linked to it.
-pub(super) const OFFERS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "offers");
+pub(super) const OFFERS: Table<(AssetId, AccountId), MemberId> =
+    Table::new(POINTS_MODULE, "offers");
 pub(super) const LINKS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "links");
 
 pub(super) const NAME: &str = "points";
@@ -52,7 +53,9 @@ pub struct Program {
 }
 
 pub(crate) fn program(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Program> {
-    context.get(&PROGRAMS, merchant).ok_or(Error::NoPoints.into())
+    context
+        .get(&PROGRAMS, merchant)
+        .ok_or(Error::NoPoints.into())
 }
 
 /// The keyed hash of a number in a merchant's own system.
@@ -89,7 +92,9 @@ impl Customer {
 }
 
 /// What a merchant's points record about one customer. For a wallet, only `debt` is used.
-#[derive(Default, Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Default, Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 pub struct Card {
     /// The units under the member number.
     #[serde(with = "Decimal")]
@@ -114,7 +119,9 @@ impl Card {
         customer: &Customer,
         change: impl FnOnce(&mut Context<'_, '_>, &mut Self) -> Outcome<T>,
     ) -> Outcome<T> {
-        let at = customer.current(context, program.asset).position(program.asset);
+        let at = customer
+            .current(context, program.asset)
+            .position(program.asset);
         let before = context.get(&CARDS, &at).unwrap_or_default();
         let mut card = before;
         let result = change(context, &mut card)?;
@@ -125,8 +132,14 @@ impl Card {
             && (card.debt != before.debt || links(&card) != links(&before))
         {
             MemberTotals::update(context, program.asset, |totals| {
-                totals.debt = totals.debt.saturating_sub(before.debt).saturating_add(card.debt);
-                totals.links = totals.links.saturating_sub(links(&before)).saturating_add(links(&card));
+                totals.debt = totals
+                    .debt
+                    .saturating_sub(before.debt)
+                    .saturating_add(card.debt);
+                totals.links = totals
+                    .links
+                    .saturating_sub(links(&before))
+                    .saturating_add(links(&card));
             });
         }
         match card {
@@ -225,9 +238,16 @@ pub enum Event {
         debt: u64,
     },
     /// The next entry of the action had no effect, because this transaction had recorded it.
-    Repeated { transaction: TransactionId, height: u64 },
+    Repeated {
+        transaction: TransactionId,
+        height: u64,
+    },
     /// A member number is linked to a wallet.
-    Linked { asset: AssetId, member: MemberId, account: AccountId },
+    Linked {
+        asset: AssetId,
+        member: MemberId,
+        account: AccountId,
+    },
 }
 
 impl Event {
@@ -297,7 +317,11 @@ impl MemberTotals {
         position(asset.0, 0)
     }
 
-    pub(super) fn update(context: &mut Context<'_, '_>, asset: AssetId, change: impl FnOnce(&mut Self)) {
+    pub(super) fn update(
+        context: &mut Context<'_, '_>,
+        asset: AssetId,
+        change: impl FnOnce(&mut Self),
+    ) {
         if context.protocol() >= 4 {
             let at = Self::position(asset);
             let mut totals = context.get(&MEMBER_TOTALS, &at).unwrap_or_default();

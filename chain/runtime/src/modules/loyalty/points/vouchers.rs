@@ -9,7 +9,12 @@ use crate::members;
 use crate::modules::prelude::*;
 use crate::payments::content_of;
 
-pub(super) fn claim(context: &mut Context<'_, '_>, sale: &Sale, voucher: AccountId, awarded: u64) -> Outcome {
+pub(super) fn claim(
+    context: &mut Context<'_, '_>,
+    sale: &Sale,
+    voucher: AccountId,
+    awarded: u64,
+) -> Outcome {
     let wallet = context.sender;
     require(
         context,
@@ -18,11 +23,23 @@ pub(super) fn claim(context: &mut Context<'_, '_>, sale: &Sale, voucher: Account
     )?;
     let [from, to] = [voucher, wallet].map(Customer::Account);
     // The content names the first customer, so a sale moves only once.
-    let content = content_of(&Change::Award { customer: from, units: awarded });
-    let recorded =
-        context.get(&ENTRIES, sale).filter(|first| first.content == content).ok_or(Error::UnknownSale)?;
+    let content = content_of(&Change::Award {
+        customer: from,
+        units: awarded,
+    });
+    let recorded = context
+        .get(&ENTRIES, sale)
+        .filter(|first| first.content == content)
+        .ok_or(Error::UnknownSale)?;
     if recorded.customer == to {
-        emit(context, NAME, &Event::Repeated { transaction: recorded.transaction, height: recorded.height });
+        emit(
+            context,
+            NAME,
+            &Event::Repeated {
+                transaction: recorded.transaction,
+                height: recorded.height,
+            },
+        );
         return Ok(());
     }
     let units = recorded
@@ -34,7 +51,9 @@ pub(super) fn claim(context: &mut Context<'_, '_>, sale: &Sale, voucher: Account
     let asset = program.asset;
     let is_pending = context.get(&PENDING, sale).is_some();
     if is_pending {
-        pending::count(context, &program, from, |before| before.saturating_sub(units));
+        pending::count(context, &program, from, |before| {
+            before.saturating_sub(units)
+        });
         pending::count(context, &program, to, |before| before.saturating_add(units));
     } else {
         context.transfer((&voucher, &wallet), asset, units)?;
@@ -45,16 +64,37 @@ pub(super) fn claim(context: &mut Context<'_, '_>, sale: &Sale, voucher: Account
         if repaid > 0 && !is_pending {
             context.burn(&wallet, asset, repaid)?;
             card.debt = card.debt.saturating_sub(repaid);
-            Totals::update(context, &sale.0, |totals| totals.reversed = totals.reversed.wrapping_add(repaid));
+            Totals::update(context, &sale.0, |totals| {
+                totals.reversed = totals.reversed.wrapping_add(repaid)
+            });
             crate::settlement::trim_cover(context, sale.0, wallet, repaid, |context| {
                 let on_card = super::links::on_other_card(context, asset, wallet, to);
-                context.holding(&wallet, asset).balance.saturating_add(on_card)
+                context
+                    .holding(&wallet, asset)
+                    .balance
+                    .saturating_add(on_card)
             })?;
         }
         Ok(card.debt)
     })?;
     context.put(&PROGRAMS, &sale.0, &program);
-    context.put(&ENTRIES, sale, &Recorded { customer: to, ..recorded });
-    emit(context, NAME, &Event::Recorded { asset, customer: to, units, debt });
+    context.put(
+        &ENTRIES,
+        sale,
+        &Recorded {
+            customer: to,
+            ..recorded
+        },
+    );
+    emit(
+        context,
+        NAME,
+        &Event::Recorded {
+            asset,
+            customer: to,
+            units,
+            debt,
+        },
+    );
     members::refill(context, context.sender)
 }

@@ -103,31 +103,66 @@ impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
             Self::Open { symbol } => say!("[Create|Created] the currency {symbol}", symbol),
-            Self::List { merchant, ceiling, haircut_bps } => say!(
+            Self::List {
+                merchant,
+                ceiling,
+                haircut_bps,
+            } => say!(
                 "[List|Listed] the points of {merchant} in the basket, with a ceiling of {ceiling} and a haircut \
                  of {haircut}",
                 merchant,
                 ceiling = in_point(ceiling),
                 haircut = Part::Share(*haircut_bps)
             ),
-            Self::Attest { to, units, reference } => {
-                say!("[Mint|Minted] {amount} for money from {to}", amount = in_point(units), to)
-                    .reference(reference)
-            }
-            Self::Withdraw { gateway, units, reference } => {
-                say!("[Ask|Asked] {gateway} to pay out {amount} as money", gateway, amount = in_point(units))
-                    .reference(reference)
-            }
+            Self::Attest {
+                to,
+                units,
+                reference,
+            } => say!(
+                "[Mint|Minted] {amount} for money from {to}",
+                amount = in_point(units),
+                to
+            )
+            .reference(reference),
+            Self::Withdraw {
+                gateway,
+                units,
+                reference,
+            } => say!(
+                "[Ask|Asked] {gateway} to pay out {amount} as money",
+                gateway,
+                amount = in_point(units)
+            )
+            .reference(reference),
             Self::Pay { withdrawal } => say!("[Pay|Paid] withdrawal {withdrawal}", withdrawal),
-            Self::Decline { withdrawal } => say!("[Decline|Declined] withdrawal {withdrawal}", withdrawal),
-            Self::Mint { merchant, units, reference, .. } => {
-                say!("Put {amount} into the basket", amount = points_of(merchant, units)).reference(reference)
+            Self::Decline { withdrawal } => {
+                say!("[Decline|Declined] withdrawal {withdrawal}", withdrawal)
             }
-            Self::Redeem { merchant, units, reference, .. } => {
-                say!("[Take|Took] {amount} out of the basket", amount = points_of(merchant, units))
-                    .reference(reference)
-            }
-            Self::Correct { gateway, reference, units } => say!(
+            Self::Mint {
+                merchant,
+                units,
+                reference,
+                ..
+            } => say!(
+                "Put {amount} into the basket",
+                amount = points_of(merchant, units)
+            )
+            .reference(reference),
+            Self::Redeem {
+                merchant,
+                units,
+                reference,
+                ..
+            } => say!(
+                "[Take|Took] {amount} out of the basket",
+                amount = points_of(merchant, units)
+            )
+            .reference(reference),
+            Self::Correct {
+                gateway,
+                reference,
+                units,
+            } => say!(
                 "[Lower|Lowered] the attestation {reference} of {gateway} to {amount}",
                 reference,
                 gateway,
@@ -140,9 +175,16 @@ impl Action for Act {
                 to
             ),
             Self::Liquidate { merchant } => {
-                say!("[Liquidate|Liquidated] the basket's points of {merchant}", merchant)
+                say!(
+                    "[Liquidate|Liquidated] the basket's points of {merchant}",
+                    merchant
+                )
             }
-            Self::WriteOff { merchant, units, reference } => say!(
+            Self::WriteOff {
+                merchant,
+                units,
+                reference,
+            } => say!(
                 "[Pay|Paid] up to {amount} to write off the points of {merchant}",
                 amount = in_point(units),
                 merchant
@@ -153,15 +195,27 @@ impl Action for Act {
 
     fn named(self) -> Vec<AccountId> {
         match self {
-            Self::List { merchant: account, .. }
+            Self::List {
+                merchant: account, ..
+            }
             | Self::Attest { to: account, .. }
-            | Self::Correct { gateway: account, .. }
+            | Self::Correct {
+                gateway: account, ..
+            }
             | Self::Move { to: account, .. }
             | Self::Liquidate { merchant: account }
-            | Self::WriteOff { merchant: account, .. }
-            | Self::Withdraw { gateway: account, .. }
-            | Self::Mint { merchant: account, .. }
-            | Self::Redeem { merchant: account, .. } => vec![account],
+            | Self::WriteOff {
+                merchant: account, ..
+            }
+            | Self::Withdraw {
+                gateway: account, ..
+            }
+            | Self::Mint {
+                merchant: account, ..
+            }
+            | Self::Redeem {
+                merchant: account, ..
+            } => vec![account],
             Self::Open { .. } | Self::Pay { .. } | Self::Decline { .. } => Vec::new(),
         }
     }
@@ -170,22 +224,28 @@ impl Action for Act {
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
             Self::Withdraw { units, .. } => units.saturating_add(units.div_ceil(10)),
-            Self::Mint { units, .. } | Self::WriteOff { units, .. } | Self::Redeem { limit: units, .. } => {
-                units
-            }
+            Self::Mint { units, .. }
+            | Self::WriteOff { units, .. }
+            | Self::Redeem { limit: units, .. } => units,
             _ => 0,
         }
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Open { .. } | Self::List { .. } | Self::Correct { .. } | Self::Move { .. })
-            .then_some(Electorate::Seats)
+        matches!(
+            self,
+            Self::Open { .. } | Self::List { .. } | Self::Correct { .. } | Self::Move { .. }
+        )
+        .then_some(Electorate::Seats)
     }
 
     fn since(&self) -> u16 {
         if matches!(
             self,
-            Self::Correct { .. } | Self::Move { .. } | Self::Liquidate { .. } | Self::WriteOff { .. }
+            Self::Correct { .. }
+                | Self::Move { .. }
+                | Self::Liquidate { .. }
+                | Self::WriteOff { .. }
         ) {
             4
         } else {

@@ -27,15 +27,24 @@ pub struct Valued {
 }
 
 fn value(market: &Market, listing: &Listing) -> u64 {
-    market.price(BPS).proceeds(listing.points).unwrap_or(u64::MAX)
+    market
+        .price(BPS)
+        .proceeds(listing.points)
+        .unwrap_or(u64::MAX)
 }
 
 /// Returns the POINT that taking points out costs: their value, and at least their share of what was minted. The last
 /// point therefore takes the last of that POINT with it.
 pub(super) fn redemption_cost(market: &Market, listing: &Listing, units: u64) -> Option<u64> {
-    let share =
-        u128::from(listing.minted).saturating_mul(units.into()).div_ceil(listing.points.max(1).into());
-    Some(market.purchase_price(BPS).cost(units)?.max(share.try_into().ok()?))
+    let share = u128::from(listing.minted)
+        .saturating_mul(units.into())
+        .div_ceil(listing.points.max(1).into());
+    Some(
+        market
+            .purchase_price(BPS)
+            .cost(units)?
+            .max(share.try_into().ok()?),
+    )
 }
 
 /// Returns the whole basket, valued at the prices of a time.
@@ -48,7 +57,9 @@ pub fn basket(state: Reader<'_>, now_ms: u64) -> Result<Vec<Valued>, StateError>
         let market = Market::read(&state, &listing.merchant, now_ms)?;
         Ok(Valued {
             listing,
-            value: market.map_or(Ok(0), |market| covered_value(&state, &market, &listing, now_ms))?,
+            value: market.map_or(Ok(0), |market| {
+                covered_value(&state, &market, &listing, now_ms)
+            })?,
         })
     };
     all(state, &BASKET)?.into_iter().map(valued).collect()
@@ -61,7 +72,11 @@ pub(super) fn list(
     ceiling: u64,
     haircut_bps: u16,
 ) -> Outcome {
-    require(context, u64::from(haircut_bps) < BPS, "a haircut is below 100%")?;
+    require(
+        context,
+        u64::from(haircut_bps) < BPS,
+        "a haircut is below 100%",
+    )?;
     let asset = points::program(context, &merchant)?.asset;
     let at = Position(asset.0.into());
     let known = context.get(&BASKET, &at);
@@ -70,36 +85,72 @@ pub(super) fn list(
         context.delete(&BASKET, &at);
         return Ok(());
     }
-    let fits =
-        known.is_some() || context.scan(&BASKET, 0..=u32::MAX.into(), MAX_LISTINGS).len() < MAX_LISTINGS;
-    require(context, fits, "the basket has at most 64 listings; a ceiling of 0 removes an empty one")?;
-    context.put(&BASKET, &at, &Listing { merchant, asset, ceiling, haircut_bps, points, minted });
+    let fits = known.is_some()
+        || context
+            .scan(&BASKET, 0..=u32::MAX.into(), MAX_LISTINGS)
+            .len()
+            < MAX_LISTINGS;
+    require(
+        context,
+        fits,
+        "the basket has at most 64 listings; a ceiling of 0 removes an empty one",
+    )?;
+    context.put(
+        &BASKET,
+        &at,
+        &Listing {
+            merchant,
+            asset,
+            ceiling,
+            haircut_bps,
+            points,
+            minted,
+        },
+    );
     Ok(())
 }
 
-fn open(context: &Context<'_, '_>, merchant: &AccountId, needs_standing: bool) -> Outcome<(Market, Listing)> {
+fn open(
+    context: &Context<'_, '_>,
+    merchant: &AccountId,
+    needs_standing: bool,
+) -> Outcome<(Market, Listing)> {
     let market = Market::open(context, merchant, needs_standing)?;
-    let listing = context.get(&BASKET, &Position(market.program.asset.0.into())).ok_or(Error::NotInBasket)?;
+    let listing = context
+        .get(&BASKET, &Position(market.program.asset.0.into()))
+        .ok_or(Error::NotInBasket)?;
     Ok((market, listing))
 }
 
 /// Deposits the sender's points, and returns the POINT minted.
-pub(super) fn mint(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome<u64> {
+pub(super) fn mint(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome<u64> {
     let (market, mut listing) = open(context, merchant, true)?;
-    ensure(value(&market, &listing) >= listing.minted, Error::Underbacked)?;
-    let minted =
-        market.price(BPS.saturating_sub(listing.haircut_bps.into())).proceeds(units).ok_or(Code::Overflow)?;
+    ensure(
+        value(&market, &listing) >= listing.minted,
+        Error::Underbacked,
+    )?;
+    let minted = market
+        .price(BPS.saturating_sub(listing.haircut_bps.into()))
+        .proceeds(units)
+        .ok_or(Code::Overflow)?;
     if minted == 0 {
         return Err(crate::exchange::Error::TradeTooSmall.into());
     }
-    listing.minted =
-        add(listing.minted, minted).ok().filter(|sum| *sum <= listing.ceiling).ok_or(Error::AboveCeiling)?;
+    listing.minted = add(listing.minted, minted)
+        .ok()
+        .filter(|sum| *sum <= listing.ceiling)
+        .ok_or(Error::AboveCeiling)?;
     listing.points = add(listing.points, units)?;
     settlement::release_cover(context, merchant, units)?;
     if context.protocol() >= 4 {
         context.delete(&LIQUIDATED, &listing.asset);
     }
-    if context.protocol() >= 4 && covered_value(context, &market, &listing, context.time.0)? < listing.minted
+    if context.protocol() >= 4
+        && covered_value(context, &market, &listing, context.time.0)? < listing.minted
     {
         return Err(Error::Underbacked.into());
     }
@@ -111,10 +162,17 @@ pub(super) fn mint(context: &mut Context<'_, '_>, merchant: &AccountId, units: u
 }
 
 /// Pays points out to the sender, and returns their cost.
-pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome<u64> {
+pub(super) fn redeem(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome<u64> {
     let (market, mut listing) = open(context, merchant, false)?;
     let cost = redemption_cost(&market, &listing, units).ok_or(Code::Overflow)?;
-    listing.points = listing.points.checked_sub(units).ok_or(Error::TooFewInBasket)?;
+    listing.points = listing
+        .points
+        .checked_sub(units)
+        .ok_or(Error::TooFewInBasket)?;
     // Burning more than was minted here would leave attested money without its POINT.
     let burnt = cost.min(listing.minted);
     listing.minted = listing.minted.saturating_sub(burnt);
@@ -131,16 +189,25 @@ pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units:
 
 /// Returns what the merchant's deposit can pay for a listing, at most its value at the rate. If the merchant is not in
 /// good standing, all its holders are expected to sell, so the basket counts only its share until the claim period ends.
-fn covered_value(state: &impl Source, market: &Market, listing: &Listing, now_ms: u64) -> Read<u64> {
-    let Some(member) = state.entry(&MEMBERS, &listing.merchant)? else { return Ok(0) };
+fn covered_value(
+    state: &impl Source,
+    market: &Market,
+    listing: &Listing,
+    now_ms: u64,
+) -> Read<u64> {
+    let Some(member) = state.entry(&MEMBERS, &listing.merchant)? else {
+        return Ok(0);
+    };
     let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
     let mut funds = settlement::unreserved(state, market, now_ms)?;
     if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some()
         && !settlement::has_wound_down(state, &member.account, now_ms)?
     {
-        let (sold, received) = state.entry(&LIQUIDATED, &listing.asset)?.unwrap_or_default();
-        let [own, all] =
-            [listing.points, state.supply(listing.asset)?].map(|points| points.saturating_add(sold));
+        let (sold, received) = state
+            .entry(&LIQUIDATED, &listing.asset)?
+            .unwrap_or_default();
+        let [own, all] = [listing.points, state.supply(listing.asset)?]
+            .map(|points| points.saturating_add(sold));
         funds = portion(funds.saturating_add(received), own, all).saturating_sub(received);
     }
     Ok(value(market, listing).min(funds))
@@ -154,7 +221,12 @@ fn in_default(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<(Marke
 }
 
 /// Burns POINT against a listing. Once nothing is minted, the listing goes, and its points are burnt.
-fn retire(context: &mut Context<'_, '_>, mut listing: Listing, payer: &AccountId, units: u64) -> Outcome {
+fn retire(
+    context: &mut Context<'_, '_>,
+    mut listing: Listing,
+    payer: &AccountId,
+    units: u64,
+) -> Outcome {
     let at = Position(listing.asset.0.into());
     context.burn(payer, point(context)?, units.min(listing.minted))?;
     listing.minted = listing.minted.saturating_sub(units);
@@ -171,8 +243,16 @@ fn retire(context: &mut Context<'_, '_>, mut listing: Listing, payer: &AccountId
 pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
     let (market, mut listing) = in_default(context, merchant)?;
     let funds = covered_value(context, &market, &listing, context.time.0)?;
-    let needed = market.bid().affordable(listing.minted).map_or(u64::MAX, |units| units.saturating_add(1));
-    let units = market.debit().affordable(funds).unwrap_or(u64::MAX).min(needed).min(listing.points);
+    let needed = market
+        .bid()
+        .affordable(listing.minted)
+        .map_or(u64::MAX, |units| units.saturating_add(1));
+    let units = market
+        .debit()
+        .affordable(funds)
+        .unwrap_or(u64::MAX)
+        .min(needed)
+        .min(listing.points);
     // The basket is the seller.
     let pot = context.pot(POT);
     context.sender = pot;
@@ -181,14 +261,21 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
     context.put(
         &LIQUIDATED,
         &listing.asset,
-        &(add(sold, units)?, add(received, market.debit().cost(units).ok_or(Code::Overflow)?)?),
+        &(
+            add(sold, units)?,
+            add(received, market.debit().cost(units).ok_or(Code::Overflow)?)?,
+        ),
     );
     listing.points = listing.points.saturating_sub(units);
     pay_fee(context, &pot, proceeds.saturating_sub(listing.minted))?;
     retire(context, listing, &pot, proceeds)
 }
 
-pub(super) fn write_off(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(super) fn write_off(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
     let payer = context.sender;
     retire(context, in_default(context, merchant)?.1, &payer, units)
 }

@@ -12,8 +12,17 @@ use crate::point::{POINT, POINT_DECIMALS, point};
 pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
     ensure(point(context).is_err(), Error::HasPoint)?;
     let issuer = context.pot(ISSUER);
-    let asset = context.create_asset("POINT".into(), POINT_DECIMALS, issuer).ok_or(Code::Overflow)?;
-    context.set_terms(asset, &AssetTerms { symbol, cap: None, freezable: false })?;
+    let asset = context
+        .create_asset("POINT".into(), POINT_DECIMALS, issuer)
+        .ok_or(Code::Overflow)?;
+    context.set_terms(
+        asset,
+        &AssetTerms {
+            symbol,
+            cap: None,
+            freezable: false,
+        },
+    )?;
     context.put(&POINT, &(), &asset);
     Ok(())
 }
@@ -21,11 +30,17 @@ pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
 /// Records the POINT that holders could burn before protocol 4, so that the books add up again.
 pub(super) fn count_burnt(context: &mut Context<'_, '_>) -> Outcome {
     const MAX_GATEWAYS: usize = 8192;
-    let Ok(point) = point(context) else { return Ok(()) };
-    let money =
-        context.scan(&GATEWAYS, 0..=u128::MAX, MAX_GATEWAYS).into_iter().map(|(_, gateway)| gateway.attested);
-    let minted =
-        context.scan(&BASKET, 0..=u128::MAX, MAX_LISTINGS).into_iter().map(|(_, listing)| listing.minted);
+    let Ok(point) = point(context) else {
+        return Ok(());
+    };
+    let money = context
+        .scan(&GATEWAYS, 0..=u128::MAX, MAX_GATEWAYS)
+        .into_iter()
+        .map(|(_, gateway)| gateway.attested);
+    let minted = context
+        .scan(&BASKET, 0..=u128::MAX, MAX_LISTINGS)
+        .into_iter()
+        .map(|(_, listing)| listing.minted);
     context.put(
         &BURNT,
         &(),

@@ -16,7 +16,8 @@ pub use self::basket::{MAX_LISTINGS, Valued, basket};
 pub(crate) use self::error::Error;
 use self::execute::open;
 pub use self::money::{
-    GATEWAYS, Gateway, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position, withdrawal_fee,
+    GATEWAYS, Gateway, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position,
+    withdrawal_fee,
 };
 pub use self::parameters::{DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 pub use self::query::Backing;
@@ -40,7 +41,8 @@ impl Module for Reserve {
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&POINT, &BASKET, &GATEWAYS, &PAYOUT_COUNTS];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
+        &[&POINT, &BASKET, &GATEWAYS, &PAYOUT_COUNTS];
 
     type Act = Act;
     type Due = (u32, u64);
@@ -56,7 +58,9 @@ impl Module for Reserve {
         };
         let body = act.body();
         match act {
-            Act::Open { .. } | Act::Move { .. } | Act::List { .. } if context.sender != council() => {
+            Act::Open { .. } | Act::Move { .. } | Act::List { .. }
+                if context.sender != council() =>
+            {
                 Err(Code::NotCouncil.into())
             }
             Act::Attest { units: 0, .. }
@@ -64,31 +68,61 @@ impl Module for Reserve {
             | Act::WriteOff { units: 0, .. }
             | Act::Withdraw { units: 0, .. }
             | Act::Redeem { units: 0, .. } => require(context, false, AMOUNT_RULE),
-            Act::Attest { reference, .. } | Act::Withdraw { reference, .. } if reference.is_empty() => {
+            Act::Attest { reference, .. } | Act::Withdraw { reference, .. }
+                if reference.is_empty() =>
+            {
                 require(context, false, REFERENCE_RULE)
             }
             Act::Open { symbol } => open(context, symbol),
-            Act::List { merchant, ceiling, haircut_bps } => {
-                basket::list(context, merchant, ceiling, haircut_bps)
-            }
-            Act::Attest { to, units, reference } => {
-                once(context, &reference, &body, |context| money::attest(context, &to, units, &reference))
-            }
-            Act::Withdraw { gateway, units, reference } => once(context, &reference, &body, |context| {
+            Act::List {
+                merchant,
+                ceiling,
+                haircut_bps,
+            } => basket::list(context, merchant, ceiling, haircut_bps),
+            Act::Attest {
+                to,
+                units,
+                reference,
+            } => once(context, &reference, &body, |context| {
+                money::attest(context, &to, units, &reference)
+            }),
+            Act::Withdraw {
+                gateway,
+                units,
+                reference,
+            } => once(context, &reference, &body, |context| {
                 money::withdraw(context, gateway, units, &reference)
             }),
-            Act::Correct { gateway, reference, units } => money::correct(context, gateway, reference, units),
+            Act::Correct {
+                gateway,
+                reference,
+                units,
+            } => money::correct(context, gateway, reference, units),
             Act::Move { from, to, units } => money::move_money(context, &from, to, units),
             Act::Liquidate { merchant } => basket::liquidate(context, &merchant),
-            Act::WriteOff { merchant, units, reference } => {
-                once(context, &reference, &body, |context| basket::write_off(context, &merchant, units))
-            }
+            Act::WriteOff {
+                merchant,
+                units,
+                reference,
+            } => once(context, &reference, &body, |context| {
+                basket::write_off(context, &merchant, units)
+            }),
             Act::Pay { withdrawal } => money::decide(context, withdrawal, true),
             Act::Decline { withdrawal } => money::decide(context, withdrawal, false),
-            Act::Mint { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+            Act::Mint {
+                merchant,
+                units,
+                reference,
+                ..
+            } => once(context, &reference, &body, |context| {
                 within_limit(basket::mint(context, &merchant, units)? >= limit)
             }),
-            Act::Redeem { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+            Act::Redeem {
+                merchant,
+                units,
+                reference,
+                ..
+            } => once(context, &reference, &body, |context| {
                 within_limit(basket::redeem(context, &merchant, units)? <= limit)
             }),
         }
@@ -105,25 +139,45 @@ impl Module for Reserve {
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let Some(point) = state.get(&POINT, &())? else { return Ok(None) };
+        let Some(point) = state.get(&POINT, &())? else {
+            return Ok(None);
+        };
         let gateways = all(state, &GATEWAYS)?;
         let listings = all(state, &BASKET)?;
         let backing = gateways
             .iter()
             .map(|gateway| gateway.attested)
             .chain(listings.iter().map(|listing| listing.minted));
-        if sum([state.supply(point)?, state.get(&money::BURNT, &())?.unwrap_or(0)]) != sum(backing) {
-            return Ok(Some("the supply of POINT differs from attested money plus basket mints".into()));
+        if sum([
+            state.supply(point)?,
+            state.get(&money::BURNT, &())?.unwrap_or(0),
+        ]) != sum(backing)
+        {
+            return Ok(Some(
+                "the supply of POINT differs from attested money plus basket mints".into(),
+            ));
         }
-        for Gateway { id, attested, pending, .. } in gateways {
+        for Gateway {
+            id,
+            attested,
+            pending,
+            ..
+        } in gateways
+        {
             let open = page(state, &WITHDRAWALS, positions(id, 0), usize::MAX)?;
-            if pending > attested || sum(open.iter().map(|withdrawal| withdrawal.units)) != pending.into() {
-                return Ok(Some(format!("the withdrawals of member {id} do not add up, or are not covered")));
+            if pending > attested
+                || sum(open.iter().map(|withdrawal| withdrawal.units)) != pending.into()
+            {
+                return Ok(Some(format!(
+                    "the withdrawals of member {id} do not add up, or are not covered"
+                )));
             }
         }
         for Listing { asset, points, .. } in listings {
             if balance(state, &basket_account(), asset)? < points.into() {
-                return Ok(Some(format!("the basket's points of asset {asset} are not covered")));
+                return Ok(Some(format!(
+                    "the basket's points of asset {asset} are not covered"
+                )));
             }
         }
         Ok(None)
@@ -135,7 +189,9 @@ impl Module for Reserve {
             return Ok(Vec::new());
         };
         let gateway = state.0.get(key)?.and(state.get(&GATEWAYS, &group_of(at))?);
-        Ok(Vec::from_iter(gateway.map(|gateway| Audience::Account(gateway.account))))
+        Ok(Vec::from_iter(
+            gateway.map(|gateway| Audience::Account(gateway.account)),
+        ))
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {

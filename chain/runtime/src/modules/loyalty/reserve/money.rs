@@ -85,21 +85,34 @@ pub(super) fn mint(context: &mut Context<'_, '_>, to: &AccountId, units: u64) ->
 
 fn active(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
     let id = members::active(context, &account, Role::Gateway)?.id;
-    Ok(context.get(&GATEWAYS, &Position(id.into())).unwrap_or(Gateway {
-        account,
-        id,
-        attested: 0,
-        pending: 0,
-        day: 0,
-        today: 0,
-    }))
+    Ok(context
+        .get(&GATEWAYS, &Position(id.into()))
+        .unwrap_or(Gateway {
+            account,
+            id,
+            attested: 0,
+            pending: 0,
+            day: 0,
+            today: 0,
+        }))
 }
 
-pub(super) fn attest(context: &mut Context<'_, '_>, to: &AccountId, units: u64, reference: &str) -> Outcome {
+pub(super) fn attest(
+    context: &mut Context<'_, '_>,
+    to: &AccountId,
+    units: u64,
+    reference: &str,
+) -> Outcome {
     let mut gateway = active(context, context.sender)?;
     let limit = context.parameter(&DAILY_LIMIT);
     if units > context.parameter(&MAX_DEPOSIT)
-        || !count_today(&mut gateway.day, &mut gateway.today, context.time.0, units, limit)
+        || !count_today(
+            &mut gateway.day,
+            &mut gateway.today,
+            context.time.0,
+            units,
+            limit,
+        )
     {
         return Err(Error::AboveGatewayLimit.into());
     }
@@ -122,8 +135,10 @@ pub(super) fn withdraw(
     reference: &str,
 ) -> Outcome {
     let mut gateway = active(context, gateway)?;
-    gateway.pending =
-        add(gateway.pending, units).ok().filter(|sum| *sum <= gateway.attested).ok_or(Error::NotAttested)?;
+    gateway.pending = add(gateway.pending, units)
+        .ok()
+        .filter(|sum| *sum <= gateway.attested)
+        .ok_or(Error::NotAttested)?;
     let fee = withdrawal_fee(units, context.parameter(&WITHDRAWAL_FEE));
     let until_ms = after(context, &DEADLINE);
     let holder = context.sender;
@@ -135,10 +150,22 @@ pub(super) fn withdraw(
         units: add(units, fee)?,
         until_ms,
     })?;
-    let withdrawal = Withdrawal { id, holder, units, fee, reference: reference.into(), until_ms };
+    let withdrawal = Withdrawal {
+        id,
+        holder,
+        units,
+        fee,
+        reference: reference.into(),
+        until_ms,
+    };
     context.put(&WITHDRAWALS, &position(gateway.id, id.into()), &withdrawal);
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
-    context.schedule_named(Priority::User, Time(until_ms), &id, encode(&(gateway.id, id)));
+    context.schedule_named(
+        Priority::User,
+        Time(until_ms),
+        &id,
+        encode(&(gateway.id, id)),
+    );
     Ok(())
 }
 
@@ -167,7 +194,10 @@ pub(super) fn remove(
 pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
     let gateway = members::member(context, &context.sender)?;
     if is_paid && context.protocol() >= 4 {
-        ensure(context.get(&PAID, &(gateway.id, id)).is_none(), Error::AlreadyPaid)?;
+        ensure(
+            context.get(&PAID, &(gateway.id, id)).is_none(),
+            Error::AlreadyPaid,
+        )?;
         gateway.check(Role::Gateway)?;
         context.put(&PAID, &(gateway.id, id), &());
     }
@@ -191,7 +221,11 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
 
 /// Returns the fee that is paid on top of a withdrawal, rounded up.
 pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
-    u128::from(units).saturating_mul(rate_bps.into()).div_ceil(BPS.into()).try_into().unwrap_or(u64::MAX)
+    u128::from(units)
+        .saturating_mul(rate_bps.into())
+        .div_ceil(BPS.into())
+        .try_into()
+        .unwrap_or(u64::MAX)
 }
 
 /// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
@@ -212,7 +246,9 @@ pub(super) fn correct(
     units: u64,
 ) -> Outcome {
     let key = (gateway, reference);
-    let (holder, before, until_ms) = context.get(&ATTESTATIONS, &key).ok_or(Error::UnknownAttestation)?;
+    let (holder, before, until_ms) = context
+        .get(&ATTESTATIONS, &key)
+        .ok_or(Error::UnknownAttestation)?;
     let sender = context.sender;
     if !([holder, wmall_ledger::council()].contains(&sender)
         || sender == gateway && context.time.0 < until_ms && active(context, gateway).is_ok())
@@ -224,17 +260,32 @@ pub(super) fn correct(
         units <= before,
         "a correction only lowers an attestation; attest the rest under a new reference",
     )?;
-    require(context, crate::account_name(&holder).is_none(), "the ledger's own accounts return nothing")?;
+    require(
+        context,
+        crate::account_name(&holder).is_none(),
+        "the ledger's own accounts return nothing",
+    )?;
     if let excess @ 1.. = before.saturating_sub(units) {
         context.pot(ISSUER);
         let asset = point(context)?;
-        ensure(context.holding(&holder, asset).balance >= excess, Error::AlreadySpent)?;
+        ensure(
+            context.holding(&holder, asset).balance >= excess,
+            Error::AlreadySpent,
+        )?;
         context.reclaim(&holder, asset, excess)?;
         context.put(&ATTESTATIONS, &key, &(holder, units, until_ms));
-        let moves = if sender == wmall_ledger::council() { MAX_MOVES } else { 0 };
-        let heirs = std::iter::successors(context.get(&HEIRS, &gateway), |heir| context.get(&HEIRS, heir));
+        let moves = if sender == wmall_ledger::council() {
+            MAX_MOVES
+        } else {
+            0
+        };
+        let heirs = std::iter::successors(context.get(&HEIRS, &gateway), |heir| {
+            context.get(&HEIRS, heir)
+        });
         let liable = Vec::from_iter([gateway].into_iter().chain(heirs.take(moves)));
-        let left = liable.iter().try_fold(excess, |left, gateway| lower(context, gateway, left))?;
+        let left = liable
+            .iter()
+            .try_fold(excess, |left, gateway| lower(context, gateway, left))?;
         ensure(left == 0, Error::NotAttested)?;
     }
     Ok(())

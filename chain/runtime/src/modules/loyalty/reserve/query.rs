@@ -71,13 +71,28 @@ pub(crate) enum Response {
 }
 
 pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, StateError> {
-    let Some(asset) = state.get(&POINT, &())? else { return Ok(None) };
+    let Some(asset) = state.get(&POINT, &())? else {
+        return Ok(None);
+    };
     let supply = state.asset(asset)?.map_or(0, |asset| asset.supply);
     let basket = basket(state, at_ms)?;
-    let minted = basket.iter().map(|valued| valued.listing.minted).fold(0, u64::saturating_add);
+    let minted = basket
+        .iter()
+        .map(|valued| valued.listing.minted)
+        .fold(0, u64::saturating_add);
     let gateways = page(state, &GATEWAYS, 0..=u32::MAX.into(), PAGE)?;
-    let money = all(state, &GATEWAYS)?.iter().map(|gateway| gateway.attested).fold(0, u64::saturating_add);
-    Ok(Some(Backing { asset, supply, money, minted, gateways, basket }))
+    let money = all(state, &GATEWAYS)?
+        .iter()
+        .map(|gateway| gateway.attested)
+        .fold(0, u64::saturating_add);
+    Ok(Some(Backing {
+        asset,
+        supply,
+        money,
+        minted,
+        gateways,
+        basket,
+    }))
 }
 
 impl ModuleQuery for Query {
@@ -85,15 +100,23 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Backing { .. } | Self::IsReturned { .. } | Self::Quote { .. } => Audience::Everyone,
-            Self::Withdrawals { gateway, holder, .. } => Audience::Account(holder.unwrap_or(gateway)),
+            Self::Backing { .. } | Self::IsReturned { .. } | Self::Quote { .. } => {
+                Audience::Everyone
+            }
+            Self::Withdrawals {
+                gateway, holder, ..
+            } => Audience::Account(holder.unwrap_or(gateway)),
         }
     }
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Backing { at_ms } => Response::Backing(backing(state, at_ms)?),
-            Self::Withdrawals { gateway, from, holder } => {
+            Self::Withdrawals {
+                gateway,
+                from,
+                holder,
+            } => {
                 let Some(gateway) = state.get(&MEMBERS, &gateway)? else {
                     return Ok(Response::Withdrawals(Vec::new()));
                 };
@@ -103,19 +126,35 @@ impl ModuleQuery for Query {
                 open.truncate(PAGE);
                 Response::Withdrawals(open)
             }
-            Self::IsReturned { gateway, withdrawal } => {
+            Self::IsReturned {
+                gateway,
+                withdrawal,
+            } => {
                 let gateway = state.get(&MEMBERS, &gateway)?.map_or(0, |member| member.id);
-                let is_open = state.get(&WITHDRAWALS, &position(gateway, withdrawal.into()))?.is_some();
-                Response::IsReturned(!is_open && state.get(&PAID, &(gateway, withdrawal))?.is_none())
+                let is_open = state
+                    .get(&WITHDRAWALS, &position(gateway, withdrawal.into()))?
+                    .is_some();
+                Response::IsReturned(
+                    !is_open && state.get(&PAID, &(gateway, withdrawal))?.is_none(),
+                )
             }
-            Self::Quote { merchant, units, redeem, at_ms } => {
+            Self::Quote {
+                merchant,
+                units,
+                redeem,
+                at_ms,
+            } => {
                 let Some(market) = Market::read(&state, &merchant, at_ms)? else {
                     return Ok(Response::Quote(None));
                 };
                 let listing = state.get(&BASKET, &Position(market.program.asset.0.into()))?;
-                Response::Quote(listing.and_then(|listing| match redeem {
-                    true => redemption_cost(&market, &listing, units),
-                    false => market.price(BPS.saturating_sub(listing.haircut_bps.into())).proceeds(units),
+                Response::Quote(listing.and_then(|listing| {
+                    match redeem {
+                        true => redemption_cost(&market, &listing, units),
+                        false => market
+                            .price(BPS.saturating_sub(listing.haircut_bps.into()))
+                            .proceeds(units),
+                    }
                 }))
             }
         })

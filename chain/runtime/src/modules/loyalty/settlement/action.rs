@@ -25,7 +25,11 @@ pub enum Act {
         reference: String,
     },
     /// Objects to a closed statement, which postpones its payment.
-    Dispute { merchant: AccountId, period: u32, reason: String },
+    Dispute {
+        merchant: AccountId,
+        period: u32,
+        reason: String,
+    },
     /// An arbiter refunds part of a disputed statement's fee, or nothing. The statement is then paid.
     Rule {
         merchant: AccountId,
@@ -46,20 +50,45 @@ impl Act {
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Deposit { merchant, units, reference } => {
-                say!("[Pay|Paid] {amount} into the deposit of {merchant}", amount = in_point(units), merchant)
-                    .reference(reference)
-            }
-            Self::Withdraw { merchant, units, reference } => {
+            Self::Deposit {
+                merchant,
+                units,
+                reference,
+            } => say!(
+                "[Pay|Paid] {amount} into the deposit of {merchant}",
+                amount = in_point(units),
+                merchant
+            )
+            .reference(reference),
+            Self::Withdraw {
+                merchant,
+                units,
+                reference,
+            } => {
                 let amount = in_point(units);
-                say!("[Withdraw|Withdrew] {amount} from the deposit of {merchant}", amount, merchant)
-                    .reference(reference)
+                say!(
+                    "[Withdraw|Withdrew] {amount} from the deposit of {merchant}",
+                    amount,
+                    merchant
+                )
+                .reference(reference)
             }
-            Self::Dispute { merchant, period, reason } => {
-                say!("[Dispute|Disputed] statement {period} of {merchant}", period, merchant)
-                    .note("reason", reason)
-            }
-            Self::Rule { merchant, period, refund, reason } => say!(
+            Self::Dispute {
+                merchant,
+                period,
+                reason,
+            } => say!(
+                "[Dispute|Disputed] statement {period} of {merchant}",
+                period,
+                merchant
+            )
+            .note("reason", reason),
+            Self::Rule {
+                merchant,
+                period,
+                refund,
+                reason,
+            } => say!(
                 "[Rule|Ruled] on statement {period} of {merchant}, with a refund of {refund}",
                 period,
                 merchant,
@@ -79,7 +108,11 @@ impl Action for Act {
 
     /// The action does not name its asset, so this counts it for any.
     fn outgoing(&self, _: AssetId) -> u64 {
-        if let Self::Deposit { units, .. } = self { *units } else { 0 }
+        if let Self::Deposit { units, .. } = self {
+            *units
+        } else {
+            0
+        }
     }
 
     fn is_exit(&self) -> bool {

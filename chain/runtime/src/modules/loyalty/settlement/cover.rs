@@ -10,14 +10,19 @@ const MAX_ESCROWS: usize = 16;
 
 /// Returns the merchant of an asset, if `owner` has bought points of it.
 fn seller_to(context: &Context<'_, '_>, asset: AssetId, owner: AccountId) -> Option<AccountId> {
-    let merchant =
-        if context.protocol() >= 4 { context.get(&MERCHANTS, &Position(asset.0.into())) } else { None };
+    let merchant = if context.protocol() >= 4 {
+        context.get(&MERCHANTS, &Position(asset.0.into()))
+    } else {
+        None
+    };
     merchant.filter(|merchant| context.get(&BOUGHT, &(*merchant, owner)).is_some())
 }
 
 /// The ledger does not report an expired hold, so an escrow also ends by its time.
 fn open_escrows(context: &Context<'_, '_>, merchant: AccountId, owner: AccountId) -> Vec<Escrow> {
-    let mut escrows = context.get(&ESCROWS, &(merchant, owner)).unwrap_or_default();
+    let mut escrows = context
+        .get(&ESCROWS, &(merchant, owner))
+        .unwrap_or_default();
     escrows.retain(|escrow| context.time.0 < escrow.until_ms);
     escrows
 }
@@ -28,14 +33,28 @@ fn change_escrows(
     owner: AccountId,
     change: impl FnOnce(&mut Vec<Escrow>),
 ) -> Outcome {
-    let Some(merchant) = seller_to(context, asset, owner) else { return Ok(()) };
+    let Some(merchant) = seller_to(context, asset, owner) else {
+        return Ok(());
+    };
     let mut escrows = open_escrows(context, merchant, owner);
     change(&mut escrows);
-    call(context, SETTLEMENT_MODULE, &Request::Escrows { merchant, owner, escrows })
+    call(
+        context,
+        SETTLEMENT_MODULE,
+        &Request::Escrows {
+            merchant,
+            owner,
+            escrows,
+        },
+    )
 }
 
 /// Reports a new hold or scheduled transfer of the sender.
-pub(crate) fn begin_escrow(context: &mut Context<'_, '_>, asset: AssetId, escrow: Escrow) -> Outcome {
+pub(crate) fn begin_escrow(
+    context: &mut Context<'_, '_>,
+    asset: AssetId,
+    escrow: Escrow,
+) -> Outcome {
     change_escrows(context, asset, context.sender, |escrows| {
         escrows.push(escrow);
         escrows.sort_by_key(|escrow| std::cmp::Reverse(escrow.units));
@@ -58,14 +77,23 @@ pub(crate) fn end_escrow(
 }
 
 /// Reports that the sender has spent points, so that the deposit need not cover them as bought ones.
-pub(crate) fn release_cover(context: &mut Context<'_, '_>, merchant: &AccountId, points: u64) -> Outcome {
+pub(crate) fn release_cover(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    points: u64,
+) -> Outcome {
     if context.protocol() < 4 {
         return Ok(());
     }
     call(
         context,
         SETTLEMENT_MODULE,
-        &Request::Spent { merchant: *merchant, from: context.sender, to: None, points },
+        &Request::Spent {
+            merchant: *merchant,
+            from: context.sender,
+            to: None,
+            points,
+        },
     )
 }
 
@@ -78,7 +106,16 @@ pub(crate) fn move_cover(
     points: u64,
 ) -> Outcome {
     seller_to(context, asset, from).map_or(Ok(()), |merchant| {
-        call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to, points })
+        call(
+            context,
+            SETTLEMENT_MODULE,
+            &Request::Spent {
+                merchant,
+                from,
+                to,
+                points,
+            },
+        )
     })
 }
 
@@ -92,7 +129,14 @@ pub(crate) fn add_cover(
     if context.protocol() < 4 || paid == 0 {
         return Ok(());
     }
-    call(context, SETTLEMENT_MODULE, &Request::Bought { merchant, lot: Lot { points, paid } })
+    call(
+        context,
+        SETTLEMENT_MODULE,
+        &Request::Bought {
+            merchant,
+            lot: Lot { points, paid },
+        },
+    )
 }
 
 /// Releases the cover of points that a till has burnt. Awarded points count as burnt before bought points.
@@ -104,13 +148,24 @@ pub(crate) fn trim_cover(
     burnt: u64,
     left: impl FnOnce(&Context<'_, '_>) -> u64,
 ) -> Outcome {
-    let Some(lot) = context.get(&BOUGHT, &(merchant, from)) else { return Ok(()) };
+    let Some(lot) = context.get(&BOUGHT, &(merchant, from)) else {
+        return Ok(());
+    };
     let owned = open_escrows(context, merchant, from)
         .iter()
         .map(|escrow| escrow.units)
         .fold(left(context), u64::saturating_add);
     match lot.points.saturating_sub(owned).min(burnt) {
         0 => Ok(()),
-        points => call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to: None, points }),
+        points => call(
+            context,
+            SETTLEMENT_MODULE,
+            &Request::Spent {
+                merchant,
+                from,
+                to: None,
+                points,
+            },
+        ),
     }
 }

@@ -5,7 +5,9 @@ use super::liability::{Escrow, Lot};
 use super::parameters::ARBITRATION;
 use super::periods::{self, Event, NAME, load, save, transfer};
 use super::sales::Sale;
-use super::state::{DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position};
+use super::state::{
+    DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position,
+};
 use crate::members::{self, Member, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
@@ -30,9 +32,21 @@ pub(crate) struct Posting {
 pub(super) enum Request {
     Post(Posting),
     Sale(Sale),
-    Spent { merchant: AccountId, from: AccountId, to: Option<AccountId>, points: u64 },
-    Bought { merchant: AccountId, lot: Lot },
-    Escrows { merchant: AccountId, owner: AccountId, escrows: Vec<Escrow> },
+    Spent {
+        merchant: AccountId,
+        from: AccountId,
+        to: Option<AccountId>,
+        points: u64,
+    },
+    Bought {
+        merchant: AccountId,
+        lot: Lot,
+    },
+    Escrows {
+        merchant: AccountId,
+        owner: AccountId,
+        escrows: Vec<Escrow>,
+    },
 }
 
 /// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`](super::POSTERS).
@@ -49,15 +63,26 @@ pub(crate) fn record_sale(context: &mut Context<'_, '_>, sale: Sale) -> Outcome 
 pub fn obstacle(merchant: &Member, deposit: Option<&Deposit>, now_ms: u64) -> Option<u16> {
     let of_deposit = match deposit {
         None => Some(Error::NoDeposit.into()),
-        Some(deposit) => deposit.cover_by_ms.filter(|by| *by <= now_ms).map(|_| Error::DepositOverdue.into()),
+        Some(deposit) => deposit
+            .cover_by_ms
+            .filter(|by| *by <= now_ms)
+            .map(|_| Error::DepositOverdue.into()),
     };
-    merchant.check(Role::Merchant).err().or(of_deposit).map(|failure| failure.code)
+    merchant
+        .check(Role::Merchant)
+        .err()
+        .or(of_deposit)
+        .map(|failure| failure.code)
 }
 
 /// Fails unless the merchant is active, has joined, and has no overdue shortfall.
 pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
-    obstacle(merchant, load(context, merchant).ok().as_ref(), context.time.0)
-        .map_or(Ok(()), |code| Err(Failure::of(code)))
+    obstacle(
+        merchant,
+        load(context, merchant).ok().as_ref(),
+        context.time.0,
+    )
+    .map_or(Ok(()), |code| Err(Failure::of(code)))
 }
 
 pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
@@ -67,14 +92,23 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
             merchant.check(Role::Merchant)?;
             let first = periods::join(context, merchant);
             if units < first.required {
-                let reason = format!("the first deposit must be at least {}", in_point(&first.required));
+                let reason = format!(
+                    "the first deposit must be at least {}",
+                    in_point(&first.required)
+                );
                 return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
             }
             first
         }
     };
     let sender = context.sender;
-    transfer(context, &mut deposit.open, LineKind::Deposit, units, &sender)?;
+    transfer(
+        context,
+        &mut deposit.open,
+        LineKind::Deposit,
+        units,
+        &sender,
+    )?;
     save(context, merchant, deposit);
     Ok(())
 }
@@ -87,12 +121,22 @@ pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: 
         let reason = format!("the deposit has an excess of only {}", in_point(&excess));
         return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
     }
-    transfer(context, &mut deposit.open, LineKind::Withdrawal, units, &merchant.account)?;
+    transfer(
+        context,
+        &mut deposit.open,
+        LineKind::Withdrawal,
+        units,
+        &merchant.account,
+    )?;
     save(context, merchant, deposit);
     members::spend(context, &merchant.account, units)
 }
 
-pub(super) fn unpaid(context: &Context<'_, '_>, merchant: &Member, period: u32) -> Option<Statement> {
+pub(super) fn unpaid(
+    context: &Context<'_, '_>,
+    merchant: &Member,
+    period: u32,
+) -> Option<Statement> {
     context
         .get(&STATEMENTS, &statement_position(merchant.id, period))
         .filter(|statement| statement.paid.is_none())
@@ -105,12 +149,26 @@ pub(super) fn dispute(
     reason: String,
 ) -> Outcome {
     require(context, is_text(&reason, MAX_MEMO), REASON_RULE)?;
-    let is_open = |statement: &Statement| statement.dispute.is_none() && context.time.0 < statement.pay_at_ms;
-    let statement = unpaid(context, merchant, period).filter(is_open).ok_or(Error::NotDisputable)?;
-    let statement = Statement { dispute: Some(reason), pay_at_ms: after(context, &ARBITRATION), ..statement };
+    let is_open =
+        |statement: &Statement| statement.dispute.is_none() && context.time.0 < statement.pay_at_ms;
+    let statement = unpaid(context, merchant, period)
+        .filter(is_open)
+        .ok_or(Error::NotDisputable)?;
+    let statement = Statement {
+        dispute: Some(reason),
+        pay_at_ms: after(context, &ARBITRATION),
+        ..statement
+    };
     periods::schedule_payment(context, merchant, &statement);
     context.put(&DISPUTES, &statement_position(merchant.id, period), &());
-    emit(context, NAME, &Event::Disputed { merchant: merchant.account, period });
+    emit(
+        context,
+        NAME,
+        &Event::Disputed {
+            merchant: merchant.account,
+            period,
+        },
+    );
     Ok(())
 }
 
@@ -128,7 +186,17 @@ pub(super) fn rule(
         .filter(|found| found.dispute.is_some())
         .ok_or(Error::NotDisputed)?;
     let fee = statement.period.total(LineKind::Fee);
-    let rule = format!("a refund cannot exceed the statement's fee of {}", in_point(&fee));
+    let rule = format!(
+        "a refund cannot exceed the statement's fee of {}",
+        in_point(&fee)
+    );
     require(context, ruling.refund <= fee, &rule)?;
-    periods::pay(context, &merchant, Statement { ruling: Some(ruling), ..statement })
+    periods::pay(
+        context,
+        &merchant,
+        Statement {
+            ruling: Some(ruling),
+            ..statement
+        },
+    )
 }

@@ -16,7 +16,8 @@ use crate::reserve::{BASKET, basket_account};
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
 const BOOKS: Table<AccountId, Book> = Table::new(SETTLEMENT_MODULE, "books");
 /// The units that each account has bought from each merchant, and has not sold or spent since.
-pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> = Table::new(SETTLEMENT_MODULE, "bought");
+pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> =
+    Table::new(SETTLEMENT_MODULE, "bought");
 /// The points that an account in [`BOUGHT`] has in holds and scheduled transfers.
 pub(super) const ESCROWS: Table<(AccountId, AccountId), Vec<Escrow>> =
     Table::new(SETTLEMENT_MODULE, "escrows");
@@ -40,11 +41,17 @@ pub(super) struct Lot {
 impl Lot {
     fn part(self, points: u64) -> Self {
         let points = points.min(self.points);
-        Self { points, paid: portion(self.paid, points, self.points) }
+        Self {
+            points,
+            paid: portion(self.paid, points, self.points),
+        }
     }
 
     fn with(self, other: Self, combine: fn(u64, u64) -> u64) -> Self {
-        Self { points: combine(self.points, other.points), paid: combine(self.paid, other.paid) }
+        Self {
+            points: combine(self.points, other.points),
+            paid: combine(self.paid, other.paid),
+        }
     }
 }
 
@@ -67,16 +74,28 @@ impl Book {
         if let Some(book) = state.entry(&BOOKS, merchant)? {
             return Ok(book);
         }
-        let id = state.entry(&MEMBERS, merchant)?.map_or(0, |member| member.id);
-        let mut periods =
-            Vec::from_iter(state.entry(&DEPOSITS, &Position(id.into()))?.map(|deposit| deposit.open));
+        let id = state
+            .entry(&MEMBERS, merchant)?
+            .map_or(0, |member| member.id);
+        let mut periods = Vec::from_iter(
+            state
+                .entry(&DEPOSITS, &Position(id.into()))?
+                .map(|deposit| deposit.open),
+        );
         let open = periods.first().map_or(0, |open| open.number);
         for number in open.saturating_sub(INHERITED_PERIODS)..open {
             periods.extend(
-                state.entry(&STATEMENTS, &statement_position(id, number))?.map(|closed| closed.period),
+                state
+                    .entry(&STATEMENTS, &statement_position(id, number))?
+                    .map(|closed| closed.period),
             );
         }
-        let total = |kind| periods.iter().map(|period| period.total(kind)).fold(0, u64::saturating_add);
+        let total = |kind| {
+            periods
+                .iter()
+                .map(|period| period.total(kind))
+                .fold(0, u64::saturating_add)
+        };
         Ok(Self {
             inherited: total(LineKind::PointsBought).saturating_sub(total(LineKind::PointsSold)),
             ..Self::default()
@@ -85,7 +104,9 @@ impl Book {
 }
 
 /// A merchant's points during one statement. Quantities are in the smallest unit of the points.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
 #[non_exhaustive]
 pub struct Liability {
     /// Outstanding at the start.
@@ -146,9 +167,18 @@ impl Liability {
 
 /// Returns the end of the claim period, if the merchant has left.
 fn claim_until_ms(state: &impl Source, merchant: &AccountId) -> Read<Option<u64>> {
-    let Some(left_ms) = state.entry(&LEFT_MS, merchant)? else { return Ok(None) };
-    let released_ms = state.entry(&TOTALS, merchant)?.unwrap_or_default().last_release_ms;
-    Ok(Some(left_ms.max(released_ms).saturating_add(state.value(&CLAIM)?.saturating_mul(1000))))
+    let Some(left_ms) = state.entry(&LEFT_MS, merchant)? else {
+        return Ok(None);
+    };
+    let released_ms = state
+        .entry(&TOTALS, merchant)?
+        .unwrap_or_default()
+        .last_release_ms;
+    Ok(Some(
+        left_ms
+            .max(released_ms)
+            .saturating_add(state.value(&CLAIM)?.saturating_mul(1000)),
+    ))
 }
 
 /// Whether the merchant's claim period has ended, after which its deposit covers only the basket.
@@ -158,8 +188,17 @@ pub(crate) fn has_wound_down(state: &impl Source, merchant: &AccountId, now_ms: 
 
 /// Returns the liability of the open statement.
 pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Liability> {
-    let Some(program) = state.entry(&PROGRAMS, merchant)? else { return Ok(Liability::default()) };
-    let Book { covered, bought, sold, opening, totals: before, inherited } = Book::of(state, merchant)?;
+    let Some(program) = state.entry(&PROGRAMS, merchant)? else {
+        return Ok(Liability::default());
+    };
+    let Book {
+        covered,
+        bought,
+        sold,
+        opening,
+        totals: before,
+        inherited,
+    } = Book::of(state, merchant)?;
     let totals = state.entry(&TOTALS, merchant)?.unwrap_or_default();
     let awarded = totals.awarded.wrapping_sub(before.awarded);
     let redeemed = totals.redeemed.wrapping_sub(before.redeemed);
@@ -177,17 +216,32 @@ pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) 
         .map_or((0, 0), |listing| (listing.points, listing.minted));
     let held = owed.saturating_sub(in_basket);
     let market = Market::read(state, merchant, now_ms)?;
-    let value = market.as_ref().map_or(0, |market| market.price(BPS).proceeds(owed).unwrap_or(u64::MAX));
-    let cost = |units| market.as_ref().map_or(0, |market| market.debit().cost(units).unwrap_or(u64::MAX));
+    let value = market.as_ref().map_or(0, |market| {
+        market.price(BPS).proceeds(owed).unwrap_or(u64::MAX)
+    });
+    let cost = |units| {
+        market
+            .as_ref()
+            .map_or(0, |market| market.debit().cost(units).unwrap_or(u64::MAX))
+    };
     let covered = covered.part(held);
     let others = held.saturating_sub(covered.points);
-    let bps = if claim_until_ms.is_some() { BPS } else { state.value(&COVER)? };
+    let bps = if claim_until_ms.is_some() {
+        BPS
+    } else {
+        state.value(&COVER)?
+    };
     let of_others = cost(portion(others, bps, BPS)).max(inherited.min(cost(others)));
     let cover = match claim_until_ms {
         Some(until_ms) if until_ms <= now_ms => minted,
-        _ => cost(covered.points).max(covered.paid).saturating_add(of_others).saturating_add(minted),
+        _ => cost(covered.points)
+            .max(covered.paid)
+            .saturating_add(of_others)
+            .saturating_add(minted),
     };
-    let Totals { pending, pending_s, .. } = totals;
+    let Totals {
+        pending, pending_s, ..
+    } = totals;
     Ok(Liability {
         opening,
         awarded,
@@ -207,20 +261,31 @@ pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) 
 
 /// Returns what the deposit must keep now for the merchant's points.
 pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64> {
-    Ok(if context.protocol() >= 4 { liability(context, &merchant.account, context.time.0)?.cover } else { 0 })
+    Ok(if context.protocol() >= 4 {
+        liability(context, &merchant.account, context.time.0)?.cover
+    } else {
+        0
+    })
 }
 
 /// Returns the part of a deposit that only the buyers of points can sell against.
 fn reserved(state: &impl Source, market: &Market) -> Read<u64> {
-    let covered = state.entry(&BOOKS, &market.program.merchant)?.unwrap_or_default().covered;
+    let covered = state
+        .entry(&BOOKS, &market.program.merchant)?
+        .unwrap_or_default()
+        .covered;
     Ok(market.with_fee(covered.part(state.supply(market.program.asset)?).paid))
 }
 
 /// Returns the part of a deposit that is not reserved for the buyers of points.
 pub(crate) fn unreserved(state: &impl Source, market: &Market, now_ms: u64) -> Read<u64> {
     let merchant = &market.program.merchant;
-    let id = state.entry(&MEMBERS, merchant)?.map_or(0, |member| member.id);
-    let balance = state.entry(&DEPOSITS, &Position(id.into()))?.map_or(0, |deposit| deposit.open.closing);
+    let id = state
+        .entry(&MEMBERS, merchant)?
+        .map_or(0, |member| member.id);
+    let balance = state
+        .entry(&DEPOSITS, &Position(id.into()))?
+        .map_or(0, |deposit| deposit.open.closing);
     Ok(if has_wound_down(state, merchant, now_ms)? {
         balance
     } else {
@@ -241,7 +306,10 @@ pub(crate) fn refund_instead(
     } else {
         None
     };
-    let Some(Lot { paid, .. }) = own.filter(|own| own.points >= points).map(|own| own.part(points)) else {
+    let Some(Lot { paid, .. }) = own
+        .filter(|own| own.points >= points)
+        .map(|own| own.part(points))
+    else {
         return Ok(None);
     };
     let gain = market.with_fee(value.saturating_sub(paid));
@@ -253,21 +321,29 @@ pub(crate) fn refund_instead(
 pub(super) fn adopt(context: &mut Context<'_, '_>, merchant: &AccountId, mut lot: Lot) -> Outcome {
     let market = Market::open(context, merchant, false)?;
     let free = unreserved(context, &market, context.time.0)?;
-    lot = lot.part(portion(lot.points, free.min(market.with_fee(lot.paid)), market.with_fee(lot.paid)));
+    lot = lot.part(portion(
+        lot.points,
+        free.min(market.with_fee(lot.paid)),
+        market.with_fee(lot.paid),
+    ));
     change_bought(context, merchant, context.sender, lot, u64::saturating_add)
 }
 
 /// Fails if a sale has used money that is reserved for other buyers or, after the claim period, for the basket.
 /// `is_covered` means that the seller's own cover paid for the whole sale.
-fn check_kept(context: &Context<'_, '_>, merchant: &AccountId, balance: u64, is_covered: bool) -> Outcome {
+fn check_kept(
+    context: &Context<'_, '_>,
+    merchant: &AccountId,
+    balance: u64,
+    is_covered: bool,
+) -> Outcome {
     let now_ms = context.time.0;
     let kept = match has_wound_down(context, merchant, now_ms)? {
         true if context.sender == basket_account() => 0,
         true => liability(context, merchant, now_ms)?.cover,
         false if is_covered => 0,
-        false => {
-            Market::read(context, merchant, now_ms)?.map_or(Ok(0), |market| reserved(context, &market))?
-        }
+        false => Market::read(context, merchant, now_ms)?
+            .map_or(Ok(0), |market| reserved(context, &market))?,
     };
     ensure(balance >= kept, Error::EmptyDeposit)
 }
@@ -281,7 +357,10 @@ fn change_bought(
     combine: fn(u64, u64) -> u64,
 ) -> Outcome {
     let key = (*merchant, account);
-    let own = context.get(&BOUGHT, &key).unwrap_or_default().with(lot, combine);
+    let own = context
+        .get(&BOUGHT, &key)
+        .unwrap_or_default()
+        .with(lot, combine);
     if own.points == 0 {
         context.delete(&ESCROWS, &key);
         context.delete(&BOUGHT, &key)
@@ -289,7 +368,14 @@ fn change_bought(
         context.put(&BOUGHT, &key, &own)
     }
     let book = Book::of(context, merchant)?;
-    context.put(&BOOKS, merchant, &Book { covered: book.covered.with(lot, combine), ..book });
+    context.put(
+        &BOOKS,
+        merchant,
+        &Book {
+            covered: book.covered.with(lot, combine),
+            ..book
+        },
+    );
     Ok(())
 }
 
@@ -301,11 +387,17 @@ pub(super) fn pass_on(
     to: Option<AccountId>,
     points: u64,
 ) -> Outcome<Lot> {
-    let Some(lot) = context.get(&BOUGHT, &(*merchant, from)).map(|own| own.part(points)) else {
+    let Some(lot) = context
+        .get(&BOUGHT, &(*merchant, from))
+        .map(|own| own.part(points))
+    else {
         return Ok(Lot::default());
     };
     change_bought(context, merchant, from, lot, u64::saturating_sub)?;
-    to.map_or(Ok(()), |to| change_bought(context, merchant, to, lot, u64::saturating_add)).map(|()| lot)
+    to.map_or(Ok(()), |to| {
+        change_bought(context, merchant, to, lot, u64::saturating_add)
+    })
+    .map(|()| lot)
 }
 
 /// Counts the points of a trade, after which the deposit has `balance`.
@@ -319,16 +411,29 @@ pub(super) fn count_trade(
 ) -> Outcome {
     if kind == LineKind::PointsBought {
         let book = Book::of(context, merchant)?;
-        context.put(&BOOKS, merchant, &Book { bought: book.bought.saturating_add(points), ..book });
+        context.put(
+            &BOOKS,
+            merchant,
+            &Book {
+                bought: book.bought.saturating_add(points),
+                ..book
+            },
+        );
         let market = Market::open(context, merchant, false)?;
         if balance < reserved(context, &market)?.saturating_add(market.with_fee(paid)) {
-            let reason =
-                "the merchant's deposit cannot pay the fees on buying these points and selling them back";
+            let reason = "the merchant's deposit cannot pay the fees on buying these points and selling them back";
             return Err(context.reject(Error::EmptyDeposit.into(), reason));
         }
-        return change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add);
+        return change_bought(
+            context,
+            merchant,
+            context.sender,
+            Lot { points, paid },
+            u64::saturating_add,
+        );
     }
-    let uncovered = paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
+    let uncovered =
+        paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
     check_kept(context, merchant, balance, uncovered == 0)?;
     let book = Book::of(context, merchant)?;
     context.put(
@@ -350,7 +455,9 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
     }
     let account = &merchant.account;
     let closed = liability(context, account, context.time.0)?;
-    let Book { covered, inherited, .. } = Book::of(context, account)?;
+    let Book {
+        covered, inherited, ..
+    } = Book::of(context, account)?;
     let redeemed = Market::read(context, account, context.time.0)?
         .and_then(|market| market.price(BPS).proceeds(closed.redeemed));
     let inherited = inherited.saturating_sub(redeemed.unwrap_or(0));
@@ -358,8 +465,19 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
     context.put(
         &BOOKS,
         account,
-        &Book { inherited, covered, bought: 0, sold: 0, opening: Some(closed.closing), totals },
+        &Book {
+            inherited,
+            covered,
+            bought: 0,
+            sold: 0,
+            opening: Some(closed.closing),
+            totals,
+        },
     );
-    context.put(&LIABILITIES, &statement_position(merchant.id, period), &closed);
+    context.put(
+        &LIABILITIES,
+        &statement_position(merchant.id, period),
+        &closed,
+    );
     Ok(closed.cover)
 }

@@ -12,7 +12,9 @@ mod sales;
 mod state;
 
 pub use self::action::Act;
-pub(crate) use self::cover::{add_cover, begin_escrow, end_escrow, move_cover, release_cover, trim_cover};
+pub(crate) use self::cover::{
+    add_cover, begin_escrow, end_escrow, move_cover, release_cover, trim_cover,
+};
 use self::error::Error;
 pub use self::execute::obstacle;
 pub(crate) use self::execute::{Posting, check_standing, post, record_sale};
@@ -26,8 +28,8 @@ pub(crate) use self::sales::Sale;
 pub(crate) use self::state::RECENT_SHORTFALLS;
 use self::state::SHORTFALLS;
 pub use self::state::{
-    DEPOSITS, Deposit, Line, LineKind, Period, Ruling, STATEMENTS, Statement, Volume, deposits_account,
-    statement_position,
+    DEPOSITS, Deposit, Line, LineKind, Period, Ruling, STATEMENTS, Statement, Volume,
+    deposits_account, statement_position,
 };
 use crate::members::{self, Right, authorize};
 use crate::modules::prelude::*;
@@ -61,66 +63,120 @@ impl Module for Settlement {
             Act::Deposit { units: 0, .. } | Act::Withdraw { units: 0, .. } => {
                 require(context, false, AMOUNT_RULE)
             }
-            Act::Deposit { merchant, units, reference } => once(context, &reference, &body, |context| {
-                deposit(context, &authorize(context, &merchant, Right::Finance)?, units)
+            Act::Deposit {
+                merchant,
+                units,
+                reference,
+            } => once(context, &reference, &body, |context| {
+                deposit(
+                    context,
+                    &authorize(context, &merchant, Right::Finance)?,
+                    units,
+                )
             }),
-            Act::Withdraw { merchant, units, reference } => once(context, &reference, &body, |context| {
-                withdraw(context, &authorize(context, &merchant, Right::Finance)?, units)
+            Act::Withdraw {
+                merchant,
+                units,
+                reference,
+            } => once(context, &reference, &body, |context| {
+                withdraw(
+                    context,
+                    &authorize(context, &merchant, Right::Finance)?,
+                    units,
+                )
             }),
-            Act::Dispute { merchant, period, reason } => {
-                dispute(context, &authorize(context, &merchant, Right::Finance)?, period, reason)
-            }
-            Act::Rule { merchant, period, refund, reason } => {
-                rule(context, &merchant, period, Ruling { arbiter, refund, reason })
-            }
+            Act::Dispute {
+                merchant,
+                period,
+                reason,
+            } => dispute(
+                context,
+                &authorize(context, &merchant, Right::Finance)?,
+                period,
+                reason,
+            ),
+            Act::Rule {
+                merchant,
+                period,
+                refund,
+                reason,
+            } => rule(
+                context,
+                &merchant,
+                period,
+                Ruling {
+                    arbiter,
+                    refund,
+                    reason,
+                },
+            ),
         }
     }
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
-            Due::Close { merchant } => periods::close(context, &members::member(context, &merchant)?),
+            Due::Close { merchant } => {
+                periods::close(context, &members::member(context, &merchant)?)
+            }
             Due::Pay { merchant, period } => {
                 let merchant = members::member(context, &merchant)?;
                 // A dispute postpones the payment, and a ruling makes it early.
-                let due =
-                    unpaid(context, &merchant, period).filter(|found| found.pay_at_ms <= context.time.0);
-                due.map_or(Ok(()), |statement| periods::pay(context, &merchant, statement))
+                let due = unpaid(context, &merchant, period)
+                    .filter(|found| found.pay_at_ms <= context.time.0);
+                due.map_or(Ok(()), |statement| {
+                    periods::pay(context, &merchant, statement)
+                })
             }
         }
     }
 
     /// Serves [`post`] and [`record_sale`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let Posting { merchant, kind, units, points, fee_bps } = match decoded(request)? {
+        let Posting {
+            merchant,
+            kind,
+            units,
+            points,
+            fee_bps,
+        } = match decoded(request)? {
             Request::Post(posting) => posting,
             Request::Sale(sale) if caller == MALL_MODULE => {
                 sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
                 return Ok(());
             }
-            Request::Spent { merchant, from, to, points }
-                if [
-                    ASSETS_MODULE,
-                    MARKET_MODULE,
-                    PAYMENTS_MODULE,
-                    POINTS_MODULE,
-                    RESERVE_MODULE,
-                    BILLS_MODULE,
-                    CONTRACTS_MODULE,
-                ]
-                .contains(&caller) =>
+            Request::Spent {
+                merchant,
+                from,
+                to,
+                points,
+            } if [
+                ASSETS_MODULE,
+                MARKET_MODULE,
+                PAYMENTS_MODULE,
+                POINTS_MODULE,
+                RESERVE_MODULE,
+                BILLS_MODULE,
+                CONTRACTS_MODULE,
+            ]
+            .contains(&caller) =>
             {
                 return liability::pass_on(context, &merchant, from, to, points).map(drop);
             }
             Request::Bought { merchant, lot } if caller == RESERVE_MODULE => {
                 return liability::adopt(context, &merchant, lot);
             }
-            Request::Escrows { merchant, owner, escrows }
-                if [ASSETS_MODULE, PAYMENTS_MODULE].contains(&caller) =>
-            {
+            Request::Escrows {
+                merchant,
+                owner,
+                escrows,
+            } if [ASSETS_MODULE, PAYMENTS_MODULE].contains(&caller) => {
                 context.put(&liability::ESCROWS, &(merchant, owner), &escrows);
                 return Ok(());
             }
-            Request::Sale(_) | Request::Spent { .. } | Request::Bought { .. } | Request::Escrows { .. } => {
+            Request::Sale(_)
+            | Request::Spent { .. }
+            | Request::Bought { .. }
+            | Request::Escrows { .. } => {
                 return Err(Fault::Forbidden.into());
             }
         };
@@ -131,44 +187,81 @@ impl Module for Settlement {
         let sender = context.sender;
         let mut deposit = load(context, &merchant)?;
         transfer(context, &mut deposit.open, kind, units, &sender)?;
-        let accrued =
-            u128::from(units).saturating_mul(fee_bps.into()).saturating_add(deposit.fee_remainder.into());
+        let accrued = u128::from(units)
+            .saturating_mul(fee_bps.into())
+            .saturating_add(deposit.fee_remainder.into());
         const WHOLE: u128 = BPS as u128;
-        deposit.open.book(LineKind::Fee, u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?)?;
+        deposit.open.book(
+            LineKind::Fee,
+            u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?,
+        )?;
         deposit.fee_remainder = (accrued % WHOLE) as u64;
         if context.protocol() >= 4 {
-            liability::count_trade(context, &merchant.account, kind, points, units, deposit.open.closing)?;
+            liability::count_trade(
+                context,
+                &merchant.account,
+                kind,
+                points,
+                units,
+                deposit.open.closing,
+            )?;
         }
         save(context, &merchant, deposit);
         Ok(())
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let Some(point) = state.get(&POINT, &())? else { return Ok(None) };
+        let Some(point) = state.get(&POINT, &())? else {
+            return Ok(None);
+        };
         let mut owed = 0u128;
         for (Position(id), deposit) in state.scan(&DEPOSITS, 0..=u128::MAX, usize::MAX)? {
             let closed = page(state, &STATEMENTS, positions(id as u32, 0), usize::MAX)?;
             let mut before = (0, [0; 32]);
-            for period in closed.iter().map(|statement| &statement.period).chain([&deposit.open]) {
-                let closing =
-                    period.lines.iter().map(Line::signed).fold(period.opening.into(), i128::saturating_add);
-                if (period.opening, period.previous) != before || closing != i128::from(period.closing) {
-                    return Ok(Some(format!("statement {} of member {id} does not add up", period.number)));
+            for period in closed
+                .iter()
+                .map(|statement| &statement.period)
+                .chain([&deposit.open])
+            {
+                let closing = period
+                    .lines
+                    .iter()
+                    .map(Line::signed)
+                    .fold(period.opening.into(), i128::saturating_add);
+                if (period.opening, period.previous) != before
+                    || closing != i128::from(period.closing)
+                {
+                    return Ok(Some(format!(
+                        "statement {} of member {id} does not add up",
+                        period.number
+                    )));
                 }
                 before = (period.closing, period.hash());
             }
             let unpaid = || {
-                closed.iter().filter(|statement| statement.paid.is_none()).map(|statement| &statement.period)
+                closed
+                    .iter()
+                    .filter(|statement| statement.paid.is_none())
+                    .map(|statement| &statement.period)
             };
             if sum(unpaid().map(Period::proceeds)) != u128::from(deposit.withheld) {
-                return Ok(Some(format!("member {id} withholds another amount than its unpaid statements")));
+                return Ok(Some(format!(
+                    "member {id} withholds another amount than its unpaid statements"
+                )));
             }
-            let fees = unpaid().chain([&deposit.open]).map(|period| period.total(LineKind::Fee));
+            let fees = unpaid()
+                .chain([&deposit.open])
+                .map(|period| period.total(LineKind::Fee));
             owed = owed.saturating_add(sum(fees.chain([deposit.open.closing])));
         }
-        let short = all(state, &DEPOSITS)?.iter().filter(|deposit| deposit.cover_by_ms.is_some()).count();
+        let short = all(state, &DEPOSITS)?
+            .iter()
+            .filter(|deposit| deposit.cover_by_ms.is_some())
+            .count();
         if short != all(state, &SHORTFALLS)?.len() {
-            return Ok(Some("the list of shortfalls differs from the deposits".into()));
+            return Ok(Some(
+                "the list of shortfalls differs from the deposits".into(),
+            ));
         }
         Ok((balance(state, &deposits_account(), point)? < owed)
             .then(|| "the deposits are not covered".into()))
@@ -192,13 +285,23 @@ impl Module for Settlement {
 
     fn describe_event(event: Event) -> Option<Message> {
         Some(match event {
-            Event::Closed { merchant, period, .. } => {
+            Event::Closed {
+                merchant, period, ..
+            } => {
                 message!("Statement {period} of {merchant} closed", period, merchant)
             }
-            Event::Disputed { merchant, period, .. } => {
-                message!("Statement {period} of {merchant} disputed", period, merchant)
+            Event::Disputed {
+                merchant, period, ..
+            } => {
+                message!(
+                    "Statement {period} of {merchant} disputed",
+                    period,
+                    merchant
+                )
             }
-            Event::Paid { merchant, period, .. } => {
+            Event::Paid {
+                merchant, period, ..
+            } => {
                 message!("Statement {period} of {merchant} paid", period, merchant)
             }
         })
@@ -207,8 +310,16 @@ impl Module for Settlement {
     fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
         let mut deadlines = Vec::new();
         for (at, _) in state.scan(&state::DISPUTES, 0..=u128::MAX, PAGE)? {
-            deadlines.extend(state.get(&STATEMENTS, &at)?.map(|statement| statement.pay_at_ms));
+            deadlines.extend(
+                state
+                    .get(&STATEMENTS, &at)?
+                    .map(|statement| statement.pay_at_ms),
+            );
         }
-        Ok(count_late(&deadlines, state.value(&parameters::ARBITRATION)?, now_ms))
+        Ok(count_late(
+            &deadlines,
+            state.value(&parameters::ARBITRATION)?,
+            now_ms,
+        ))
     }
 }

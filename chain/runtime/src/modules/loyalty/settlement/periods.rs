@@ -3,8 +3,8 @@
 use super::error::Error;
 use super::parameters::{DISPUTE, GRACE, MIN_DEPOSIT, PERIOD};
 use super::state::{
-    DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, RECENT_SHORTFALLS, SHORTFALLS, STATEMENTS, Statement,
-    Volume, statement_position,
+    DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, RECENT_SHORTFALLS, SHORTFALLS, STATEMENTS,
+    Statement, Volume, statement_position,
 };
 use super::{liability, sales};
 use crate::members::{Member, Status};
@@ -52,7 +52,9 @@ pub(crate) enum Event {
 }
 
 pub(super) fn load(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Deposit> {
-    context.get(&DEPOSITS, &Position(merchant.id.into())).ok_or(Error::NoDeposit.into())
+    context
+        .get(&DEPOSITS, &Position(merchant.id.into()))
+        .ok_or(Error::NoDeposit.into())
 }
 
 /// Stores a deposit, and ends its shortfall if that is covered.
@@ -76,7 +78,11 @@ pub(super) fn transfer(
     let pot = context.pot(POT);
     if units > 0 {
         context.transfer(
-            if kind.is_credit() { (account, &pot) } else { (&pot, account) },
+            if kind.is_credit() {
+                (account, &pot)
+            } else {
+                (&pot, account)
+            },
             point(context)?,
             units,
         )?;
@@ -88,7 +94,12 @@ pub(super) fn transfer(
 fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>) -> Period {
     let until_ms = after(context, &PERIOD);
     let opening = last.map_or(0, |last| last.closing);
-    context.schedule_system(Time(until_ms), encode(&Due::Close { merchant: merchant.account }));
+    context.schedule_system(
+        Time(until_ms),
+        encode(&Due::Close {
+            merchant: merchant.account,
+        }),
+    );
     Period {
         merchant: merchant.account,
         name: merchant.name.clone(),
@@ -118,21 +129,41 @@ pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit 
 
 pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome {
     let mut deposit = load(context, merchant)?;
-    let mut period = Period { until_ms: context.time.0, ..deposit.open };
+    let mut period = Period {
+        until_ms: context.time.0,
+        ..deposit.open
+    };
     period.lines.extend(sales::take(context, merchant.id));
     deposit.open = begin(context, merchant, Some(&period));
     let [_, older, old] = deposit.volumes;
     // Trading back and forth is almost free, so the volume that counts is capped.
-    let cap = if deposit.required == 0 { u64::MAX } else { deposit.required.saturating_mul(MAX_TURNOVER) };
-    deposit.volumes = [older, old, Volume(period.total(LineKind::PointsSold).min(cap))];
-    let mean = u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
+    let cap = if deposit.required == 0 {
+        u64::MAX
+    } else {
+        deposit.required.saturating_mul(MAX_TURNOVER)
+    };
+    deposit.volumes = [
+        older,
+        old,
+        Volume(period.total(LineKind::PointsSold).min(cap)),
+    ];
+    let mean =
+        u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
     // A revoked merchant gets its whole deposit back once its points are no longer sold.
-    let floor = if merchant.status == Status::Revoked { 0 } else { context.parameter(&MIN_DEPOSIT) };
-    deposit.required = mean.max(floor).max(liability::close(context, merchant, period.number)?);
+    let floor = if merchant.status == Status::Revoked {
+        0
+    } else {
+        context.parameter(&MIN_DEPOSIT)
+    };
+    deposit.required = mean
+        .max(floor)
+        .max(liability::close(context, merchant, period.number)?);
     deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
     let is_short = period.closing < deposit.required;
     if context.protocol() >= 4 {
-        let earlier = context.get(&RECENT_SHORTFALLS, &merchant.id).unwrap_or_default();
+        let earlier = context
+            .get(&RECENT_SHORTFALLS, &merchant.id)
+            .unwrap_or_default();
         context.put(
             &RECENT_SHORTFALLS,
             &merchant.id,
@@ -141,7 +172,11 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     }
     if is_short {
         let by = *deposit.cover_by_ms.get_or_insert(after(context, &GRACE));
-        context.put(&SHORTFALLS, &Position(merchant.id.into()), &(merchant.name.clone(), by));
+        context.put(
+            &SHORTFALLS,
+            &Position(merchant.id.into()),
+            &(merchant.name.clone(), by),
+        );
     }
     let hash = period.hash();
     let required = deposit.required;
@@ -149,7 +184,13 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     emit(
         context,
         NAME,
-        &Event::Closed { merchant: merchant.account, period: period.number, hash, required, cover_by_ms },
+        &Event::Closed {
+            merchant: merchant.account,
+            period: period.number,
+            hash,
+            required,
+            cover_by_ms,
+        },
     );
     save(context, merchant, deposit);
     let statement = Statement {
@@ -165,31 +206,75 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
 }
 
 /// Stores a statement, and schedules its payment.
-pub(super) fn schedule_payment(context: &mut Context<'_, '_>, merchant: &Member, statement: &Statement) {
+pub(super) fn schedule_payment(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    statement: &Statement,
+) {
     let period = statement.period.number;
     cancel_payment(context, merchant, period);
-    context.put(&STATEMENTS, &statement_position(merchant.id, period), statement);
-    let due = encode(&Due::Pay { merchant: merchant.account, period });
-    context.schedule_named(Priority::System, Time(statement.pay_at_ms), &(merchant.id, period), due);
+    context.put(
+        &STATEMENTS,
+        &statement_position(merchant.id, period),
+        statement,
+    );
+    let due = encode(&Due::Pay {
+        merchant: merchant.account,
+        period,
+    });
+    context.schedule_named(
+        Priority::System,
+        Time(statement.pay_at_ms),
+        &(merchant.id, period),
+        due,
+    );
 }
 
 /// Pays a statement: its fee, less any refund, as income, and its net to the merchant.
-pub(super) fn pay(context: &mut Context<'_, '_>, merchant: &Member, mut statement: Statement) -> Outcome {
+pub(super) fn pay(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    mut statement: Statement,
+) -> Outcome {
     let mut deposit = load(context, merchant)?;
     let period = &statement.period;
     let pot = context.pot(POT);
     let refund = statement.ruling.as_ref().map_or(0, |ruling| ruling.refund);
-    let fee = period.total(LineKind::Fee).checked_sub(refund).ok_or(Code::OutOfBounds)?;
+    let fee = period
+        .total(LineKind::Fee)
+        .checked_sub(refund)
+        .ok_or(Code::OutOfBounds)?;
     pay_income(context, &pot, Some(merchant.account), fee)?;
     crate::growth::count_fee(context, merchant.account, None, fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
     let is_frozen = context.protocol() >= 4 && merchant.status == Status::Suspended;
-    let kept = if is_frozen { u64::MAX } else { deposit.required.max(liability::cover(context, merchant)?) };
-    let payout = period.proceeds().min(deposit.open.closing.saturating_sub(kept));
-    transfer(context, &mut deposit.open, LineKind::Payout, payout, &merchant.account)?;
+    let kept = if is_frozen {
+        u64::MAX
+    } else {
+        deposit.required.max(liability::cover(context, merchant)?)
+    };
+    let payout = period
+        .proceeds()
+        .min(deposit.open.closing.saturating_sub(kept));
+    transfer(
+        context,
+        &mut deposit.open,
+        LineKind::Payout,
+        payout,
+        &merchant.account,
+    )?;
     save(context, merchant, deposit);
-    emit(context, NAME, &Event::Paid { merchant: merchant.account, period: period.number, payout, refund });
+    emit(
+        context,
+        NAME,
+        &Event::Paid {
+            merchant: merchant.account,
+            period: period.number,
+            payout,
+            refund,
+        },
+    );
     let at = statement_position(merchant.id, period.number);
     cancel_payment(context, merchant, period.number);
     statement.paid = Some(payout);
@@ -202,6 +287,10 @@ fn cancel_payment(context: &mut Context<'_, '_>, merchant: &Member, period: u32)
     if context.protocol() >= 4
         && let Some(stored) = context.get(&STATEMENTS, &statement_position(merchant.id, period))
     {
-        context.cancel_named(Priority::System, Time(stored.pay_at_ms), &(merchant.id, period));
+        context.cancel_named(
+            Priority::System,
+            Time(stored.pay_at_ms),
+            &(merchant.id, period),
+        );
     }
 }

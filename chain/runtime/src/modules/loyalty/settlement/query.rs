@@ -15,7 +15,11 @@ use crate::modules::prelude::*;
 /// Returns [`StateError`] if the state cannot be read.
 pub fn overdue(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateError> {
     let short = page(state, &SHORTFALLS, 0..=u32::MAX.into(), PAGE)?;
-    Ok(short.into_iter().filter(|(_, by)| *by <= now_ms).map(|(name, _)| name).collect())
+    Ok(short
+        .into_iter()
+        .filter(|(_, by)| *by <= now_ms)
+        .map(|(name, _)| name)
+        .collect())
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -71,18 +75,32 @@ impl ModuleQuery for Query {
             Self::Deposit(merchant) => {
                 Response::Deposit(state.get(&DEPOSITS, &Position(id(&merchant)?.into()))?)
             }
-            Self::Statements { merchant, from } => {
-                Response::Statements(page(state, &STATEMENTS, positions(id(&merchant)?, from.into()), PAGE)?)
-            }
+            Self::Statements { merchant, from } => Response::Statements(page(
+                state,
+                &STATEMENTS,
+                positions(id(&merchant)?, from.into()),
+                PAGE,
+            )?),
             Self::Sales(merchant) => Response::Sales(
-                state.get(&SALES_LINES, &Position(id(&merchant)?.into()))?.unwrap_or_default(),
+                state
+                    .get(&SALES_LINES, &Position(id(&merchant)?.into()))?
+                    .unwrap_or_default(),
             ),
             Self::Liability { merchant, at_ms } => Response::Liability(
-                (state.protocol()?.0 >= 4).then(|| liability(&state, &merchant, at_ms)).transpose()?,
+                (state.protocol()?.0 >= 4)
+                    .then(|| liability(&state, &merchant, at_ms))
+                    .transpose()?,
             ),
             Self::Cover { merchant, at_ms } => {
-                let Liability { closing, pending, value, cover, pending_s, claim_until_ms, .. } =
-                    liability(&state, &merchant, at_ms)?;
+                let Liability {
+                    closing,
+                    pending,
+                    value,
+                    cover,
+                    pending_s,
+                    claim_until_ms,
+                    ..
+                } = liability(&state, &merchant, at_ms)?;
                 let public = Liability {
                     closing,
                     pending,
@@ -94,12 +112,14 @@ impl ModuleQuery for Query {
                 };
                 Response::Liability((state.protocol()?.0 >= 4).then_some(public))
             }
-            Self::ClosedLiability { merchant, period } => {
-                Response::Liability(state.get(&LIABILITIES, &statement_position(id(&merchant)?, period))?)
-            }
+            Self::ClosedLiability { merchant, period } => Response::Liability(
+                state.get(&LIABILITIES, &statement_position(id(&merchant)?, period))?,
+            ),
             Self::Disputes => {
                 let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;
-                let statements = open.iter().filter_map(|(at, ())| state.get(&STATEMENTS, at).transpose());
+                let statements = open
+                    .iter()
+                    .filter_map(|(at, ())| state.get(&STATEMENTS, at).transpose());
                 Response::Statements(statements.collect::<Result<_, _>>()?)
             }
         })

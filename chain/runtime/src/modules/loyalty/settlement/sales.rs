@@ -22,15 +22,33 @@ pub(crate) struct Sale {
 
 pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
     use LineKind::{Commissions, MallFee, Proceeds, Returns, Sales};
-    let mut lines = context.get(&SALES_LINES, &Position(member.into())).unwrap_or_default();
-    let amounts = [sale.total, sale.refunded, sale.fee, sale.commission, sale.proceeds];
-    for (kind, units) in [Sales, Returns, MallFee, Commissions, Proceeds].into_iter().zip(amounts) {
+    let mut lines = context
+        .get(&SALES_LINES, &Position(member.into()))
+        .unwrap_or_default();
+    let amounts = [
+        sale.total,
+        sale.refunded,
+        sale.fee,
+        sale.commission,
+        sale.proceeds,
+    ];
+    for (kind, units) in [Sales, Returns, MallFee, Commissions, Proceeds]
+        .into_iter()
+        .zip(amounts)
+    {
         match lines.iter_mut().find(|line| line.kind == kind) {
             _ if units == 0 => {}
             Some(line) => {
-                (line.count, line.units) = (line.count.saturating_add(1), line.units.saturating_add(units))
+                (line.count, line.units) = (
+                    line.count.saturating_add(1),
+                    line.units.saturating_add(units),
+                )
             }
-            None => lines.push(Line { kind, count: 1, units }),
+            None => lines.push(Line {
+                kind,
+                count: 1,
+                units,
+            }),
         }
     }
     lines.sort_by_key(|line| line.kind as u8);
@@ -40,6 +58,12 @@ pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
 /// Removes and returns the lines of the period that ends.
 pub(super) fn take(context: &mut Context<'_, '_>, member: u32) -> Vec<Line> {
     let at = Position(member.into());
-    let lines = if context.protocol() >= 3 { context.get(&SALES_LINES, &at) } else { None };
-    lines.inspect(|_| context.delete(&SALES_LINES, &at)).unwrap_or_default()
+    let lines = if context.protocol() >= 3 {
+        context.get(&SALES_LINES, &at)
+    } else {
+        None
+    };
+    lines
+        .inspect(|_| context.delete(&SALES_LINES, &at))
+        .unwrap_or_default()
 }

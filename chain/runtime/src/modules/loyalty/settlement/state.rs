@@ -10,7 +10,8 @@ pub const STATEMENTS: Table<Position, Statement> = Table::new(SETTLEMENT_MODULE,
 /// The statements that wait for an arbiter, at their positions in [`STATEMENTS`].
 pub(super) const DISPUTES: Table<Position, ()> = Table::new(SETTLEMENT_MODULE, "disputes");
 /// The name of each merchant with a shortfall, and the time by which it must be covered, by member id.
-pub(super) const SHORTFALLS: Table<Position, (String, u64)> = Table::new(SETTLEMENT_MODULE, "shortfalls");
+pub(super) const SHORTFALLS: Table<Position, (String, u64)> =
+    Table::new(SETTLEMENT_MODULE, "shortfalls");
 /// Whether each of a member's last twelve periods closed with a shortfall, newest first. Needs protocol 4.
 pub(crate) const RECENT_SHORTFALLS: Table<u32, Vec<bool>> =
     Table::new(SETTLEMENT_MODULE, "recent-shortfalls");
@@ -56,7 +57,10 @@ pub enum LineKind {
 impl LineKind {
     /// Whether lines of this kind add to the deposit.
     pub fn is_credit(self) -> bool {
-        matches!(self, Self::PointsBought | Self::Deposit | Self::Refund | Self::Sales)
+        matches!(
+            self,
+            Self::PointsBought | Self::Deposit | Self::Refund | Self::Sales
+        )
     }
 
     /// Whether lines of this kind count towards the statement's net.
@@ -81,7 +85,11 @@ pub struct Line {
 impl Line {
     /// Returns the units, negative for a debit.
     pub fn signed(&self) -> i128 {
-        if self.kind.is_credit() { self.units.into() } else { i128::from(self.units).saturating_neg() }
+        if self.kind.is_credit() {
+            self.units.into()
+        } else {
+            i128::from(self.units).saturating_neg()
+        }
     }
 }
 
@@ -120,12 +128,19 @@ impl Period {
 
     /// Returns the units in the line of this kind.
     pub fn total(&self, kind: LineKind) -> u64 {
-        self.lines.iter().find(|line| line.kind == kind).map_or(0, |line| line.units)
+        self.lines
+            .iter()
+            .find(|line| line.kind == kind)
+            .map_or(0, |line| line.units)
     }
 
     /// Returns what the merchant has earned in the period, in units of POINT.
     pub fn net(&self) -> i128 {
-        self.lines.iter().filter(|line| line.kind.is_net()).map(Line::signed).fold(0, i128::saturating_add)
+        self.lines
+            .iter()
+            .filter(|line| line.kind.is_net())
+            .map(Line::signed)
+            .fold(0, i128::saturating_add)
     }
 
     /// Returns the net if it is positive.
@@ -144,8 +159,18 @@ impl Period {
             self.closing.checked_sub(units).ok_or(Error::EmptyDeposit)?
         };
         match self.lines.iter_mut().find(|line| line.kind == kind) {
-            Some(line) => *line = Line { kind, count: add(line.count, 1)?, units: add(line.units, units)? },
-            None => self.lines.push(Line { kind, count: 1, units }),
+            Some(line) => {
+                *line = Line {
+                    kind,
+                    count: add(line.count, 1)?,
+                    units: add(line.units, units)?,
+                }
+            }
+            None => self.lines.push(Line {
+                kind,
+                count: 1,
+                units,
+            }),
         }
         Ok(())
     }

@@ -18,7 +18,11 @@ pub enum Side {
     /// This chain issues vouchers, as a new asset.
     Vouchers { symbol: String, decimals: u8 },
     /// Like `Vouchers`, but only for transfers that lock the peer's asset `of`. Both chains need protocol 4.
-    BoundVouchers { of: AssetId, symbol: String, decimals: u8 },
+    BoundVouchers {
+        of: AssetId,
+        symbol: String,
+        decimals: u8,
+    },
 }
 
 /// An action of the channels module. A `proof` is the encoding of a certified checkpoint of the peer, followed by a
@@ -156,13 +160,20 @@ impl Action for Act {
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Connect { .. } | Self::Pause { .. } | Self::Repoint { .. })
-            .then_some(Electorate::Seats)
+        matches!(
+            self,
+            Self::Connect { .. } | Self::Pause { .. } | Self::Repoint { .. }
+        )
+        .then_some(Electorate::Seats)
     }
 
     /// The action does not name its asset, so this counts it for any.
     fn outgoing(&self, _: AssetId) -> u64 {
-        if let Self::Send { units, .. } = self { *units } else { 0 }
+        if let Self::Send { units, .. } = self {
+            *units
+        } else {
+            0
+        }
     }
 
     fn since(&self) -> u16 {
@@ -170,7 +181,10 @@ impl Action for Act {
             self,
             Self::Pause { .. }
                 | Self::Repoint { .. }
-                | Self::Connect { side: Side::BoundVouchers { .. }, .. }
+                | Self::Connect {
+                    side: Side::BoundVouchers { .. },
+                    ..
+                }
         ) {
             4
         } else {
@@ -187,7 +201,11 @@ impl Action for Act {
     }
 
     fn remote_payee(&self) -> Option<AccountId> {
-        if let Self::Send { to, .. } = self { Some(*to) } else { None }
+        if let Self::Send { to, .. } = self {
+            Some(*to)
+        } else {
+            None
+        }
     }
 
     fn is_appointed_duty(&self) -> bool {

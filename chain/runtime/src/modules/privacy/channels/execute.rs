@@ -17,7 +17,9 @@ const MAX_TIMEOUT_MS: u64 = 30 * DAY_MS;
 const SIGNATURE_WORK: u64 = 4096;
 
 pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer> {
-    context.get(&PEERS, &link(context, chain).peer).ok_or(Error::UnknownPeer.into())
+    context
+        .get(&PEERS, &link(context, chain).peer)
+        .ok_or(Error::UnknownPeer.into())
 }
 
 pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
@@ -25,7 +27,11 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
     let mut link = link(context, &link(context, &peer.chain).peer);
     peer.chain = link.peer;
-    let known = if context.protocol() >= 4 { context.get(&PEERS, &peer.chain) } else { None };
+    let known = if context.protocol() >= 4 {
+        context.get(&PEERS, &peer.chain)
+    } else {
+        None
+    };
     if let Some(known) = &known
         && is_unused(context, known)?
     {
@@ -33,24 +39,56 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
         peer.epoch = known.epoch;
         peer.validators.clone_from(&known.validators);
     }
-    require(context, !all.contains(&peer.chain), "the chain is already connected")?;
-    link.bound = if let Side::BoundVouchers { of, .. } = side { Some(of) } else { None };
+    require(
+        context,
+        !all.contains(&peer.chain),
+        "the chain is already connected",
+    )?;
+    link.bound = if let Side::BoundVouchers { of, .. } = side {
+        Some(of)
+    } else {
+        None
+    };
     let has_room = peer.chain != context.chain.0.0 && all.len() < MAX_PEERS;
-    require(context, has_room, "a chain connects to at most 256 others, and not to itself")?;
+    require(
+        context,
+        has_room,
+        "a chain connects to at most 256 others, and not to itself",
+    )?;
     require(
         context,
         ValidatorSet::new(Epoch(peer.epoch), peer.validators.clone()).is_ok(),
         "the validators are invalid",
     )?;
     match side {
-        Side::Lock { asset } => peer.asset = context.asset(asset).map(|_| asset).ok_or(Code::UnknownAsset)?,
-        Side::Vouchers { symbol, decimals } | Side::BoundVouchers { symbol, decimals, .. } => {
-            require(context, decimals <= MAX_DECIMALS, "an asset has at most 18 decimals")?;
+        Side::Lock { asset } => {
+            peer.asset = context
+                .asset(asset)
+                .map(|_| asset)
+                .ok_or(Code::UnknownAsset)?
+        }
+        Side::Vouchers { symbol, decimals }
+        | Side::BoundVouchers {
+            symbol, decimals, ..
+        } => {
+            require(
+                context,
+                decimals <= MAX_DECIMALS,
+                "an asset has at most 18 decimals",
+            )?;
             let issuer = context.pot(LOCKED);
-            peer.asset =
-                context.create_asset(format!("{symbol} voucher"), decimals, issuer).ok_or(Code::Overflow)?;
+            peer.asset = context
+                .create_asset(format!("{symbol} voucher"), decimals, issuer)
+                .ok_or(Code::Overflow)?;
             peer.is_voucher = true;
-            context.set_terms(peer.asset, &AssetTerms { symbol, cap: None, freezable: false })?;
+            context.set_terms(
+                peer.asset,
+                &AssetTerms {
+                    symbol,
+                    cap: None,
+                    freezable: false,
+                },
+            )?;
         }
     }
     // A proof of absence shows a neighbouring entry. With these two, that is never an entry of another table.
@@ -68,13 +106,21 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
 fn check(context: &mut Context<'_, '_>, peer: &Peer, certified: &CertifiedCheckpoint) -> Outcome {
     let checkpoint = &certified.checkpoint;
     if (checkpoint.epoch.0, &checkpoint.validators) != (peer.epoch, &peer.validators) {
-        let reason = format!("the checkpoint is not from the validators of the peer's epoch {}", peer.epoch);
+        let reason = format!(
+            "the checkpoint is not from the validators of the peer's epoch {}",
+            peer.epoch
+        );
         return Err(context.reject(Error::NotCertified.into(), reason));
     }
     context.charge(SIGNATURE_WORK.saturating_mul(peer.validators.len() as u64));
-    let client = LightClient::trusting(ChainId(Digest(link(context, &peer.chain).trusted)), checkpoint)
-        .map_err(|_| Error::NotCertified)?;
-    client.check(certified, &Zip215).map_err(|why| context.reject(Error::NotCertified.into(), why))
+    let client = LightClient::trusting(
+        ChainId(Digest(link(context, &peer.chain).trusted)),
+        checkpoint,
+    )
+    .map_err(|_| Error::NotCertified)?;
+    client
+        .check(certified, &Zip215)
+        .map_err(|why| context.reject(Error::NotCertified.into(), why))
 }
 
 /// Returns the proven value at a key of the peer's state, and the time of that state.
@@ -92,13 +138,29 @@ fn proven(
     Ok((value.map(Vec::from), certified.checkpoint.time.0))
 }
 
-pub(super) fn follow(context: &mut Context<'_, '_>, peer: Peer, end: CertifiedCheckpoint) -> Outcome {
+pub(super) fn follow(
+    context: &mut Context<'_, '_>,
+    peer: Peer,
+    end: CertifiedCheckpoint,
+) -> Outcome {
     check(context, &peer, &end)?;
     let is_end = end.is_last_of_its_epoch();
-    let (_, validators) = end.checkpoint.next.filter(|_| is_end).ok_or(Error::NotCertified)?;
+    let (_, validators) = end
+        .checkpoint
+        .next
+        .filter(|_| is_end)
+        .ok_or(Error::NotCertified)?;
     let epoch = add(peer.epoch, 1)?;
     ValidatorSet::new(Epoch(epoch), validators.clone()).map_err(|_| Error::NotCertified)?;
-    context.put(&PEERS, &peer.chain, &Peer { epoch, validators, ..peer });
+    context.put(
+        &PEERS,
+        &peer.chain,
+        &Peer {
+            epoch,
+            validators,
+            ..peer
+        },
+    );
     Ok(())
 }
 
@@ -128,8 +190,15 @@ pub(super) fn send(
     }
     let id = context.get(&NEXT_ID, &()).unwrap_or(0);
     let deadline_ms = context.time.plus(timeout_ms).0;
-    let transfer =
-        Transfer { id, peer: peer.chain, from, to, units, is_return: peer.is_voucher, deadline_ms };
+    let transfer = Transfer {
+        id,
+        peer: peer.chain,
+        from,
+        to,
+        units,
+        is_return: peer.is_voucher,
+        deadline_ms,
+    };
     context.put(&NEXT_ID, &(), &add(id, 1)?);
     context.put(&OUTBOX, &Position(id.into()), &transfer);
     if context.protocol() >= 4 && !peer.is_voucher {
@@ -151,10 +220,17 @@ fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64
 }
 
 pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &[u8]) -> Outcome {
-    ensure(context.get(&CLAIMED, &(peer.chain, id)).is_none(), Error::TransferDone)?;
+    ensure(
+        context.get(&CLAIMED, &(peer.chain, id)).is_none(),
+        Error::TransferDone,
+    )?;
     let link = open_link(context, &peer)?;
     let at = Position(id.into());
-    let key = if link.bound.is_some() { BOUND_OUTBOX.key(&at) } else { OUTBOX.key(&at) };
+    let key = if link.bound.is_some() {
+        BOUND_OUTBOX.key(&at)
+    } else {
+        OUTBOX.key(&at)
+    };
     let entry = proven(context, &peer, &key, proof)?.0.unwrap_or_default();
     let entry = match link.bound {
         None => decode(&entry).ok(),
@@ -169,7 +245,10 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
             && transfer.units > 0
     };
     let transfer = entry.filter(is_ours).ok_or(Error::NotCertified)?;
-    ensure(context.time.0 <= transfer.deadline_ms, Error::TransferExpired)?;
+    ensure(
+        context.time.0 <= transfer.deadline_ms,
+        Error::TransferExpired,
+    )?;
     context.put(&CLAIMED, &(peer.chain, id), &());
     // A successor that began before protocol 4 knows only its own id.
     if link.trusted != peer.chain {
@@ -180,7 +259,9 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
 }
 
 pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Outcome {
-    let transfer = context.get(&OUTBOX, &Position(id.into())).ok_or(Error::TransferDone)?;
+    let transfer = context
+        .get(&OUTBOX, &Position(id.into()))
+        .ok_or(Error::TransferDone)?;
     let peer = peer(context, &transfer.peer)?;
     let event = match is_claimed(context, &peer, id, proof)? {
         (true, _) => Event::Delivered(transfer),
@@ -200,27 +281,47 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
 }
 
 fn link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
-    let stored = if context.protocol() >= 4 { context.get(&LINKS, chain) } else { None };
+    let stored = if context.protocol() >= 4 {
+        context.get(&LINKS, chain)
+    } else {
+        None
+    };
     stored.unwrap_or(Link::new(context.chain.0.0, *chain))
 }
 
 fn open_link(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
-    Some(link(context, &peer.chain)).filter(|link| !link.is_paused).ok_or(Error::BridgePaused.into())
+    Some(link(context, &peer.chain))
+        .filter(|link| !link.is_paused)
+        .ok_or(Error::BridgePaused.into())
 }
 
 fn save_link(context: &mut Context<'_, '_>, link: &Link) {
-    [link.peer, link.trusted].iter().for_each(|id| context.put(&LINKS, id, link));
+    [link.peer, link.trusted]
+        .iter()
+        .for_each(|id| context.put(&LINKS, id, link));
 }
 
 /// Whether a bridge has no funds and no open transfers, so that its asset can change.
 fn is_unused(context: &Context<'_, '_>, peer: &Peer) -> Outcome<bool> {
     let open = context.scan(&OUTBOX, 0..=u128::MAX, PAGE);
-    let funds = if peer.is_voucher { context.supply(peer.asset)? } else { peer.locked };
-    Ok(funds == 0 && open.len() < PAGE && open.iter().all(|(_, transfer)| transfer.peer != peer.chain))
+    let funds = if peer.is_voucher {
+        context.supply(peer.asset)?
+    } else {
+        peer.locked
+    };
+    Ok(funds == 0
+        && open.len() < PAGE
+        && open.iter().all(|(_, transfer)| transfer.peer != peer.chain))
 }
 
 pub(super) fn pause(context: &mut Context<'_, '_>, chain: &[u8; 32], is_paused: bool) -> Outcome {
-    save_link(context, &Link { is_paused, ..link(context, &peer(context, chain)?.chain) });
+    save_link(
+        context,
+        &Link {
+            is_paused,
+            ..link(context, &peer(context, chain)?.chain)
+        },
+    );
     Ok(())
 }
 
@@ -230,37 +331,93 @@ pub(super) fn repoint(
     trusted: [u8; 32],
     validators: Vec<PublicKey>,
 ) -> Outcome {
-    require(context, peer(context, &trusted).is_err(), "the successor is already connected")?;
-    require(context, ValidatorSet::new(Epoch(0), validators.clone()).is_ok(), "the validators are invalid")?;
-    save_link(context, &Link { trusted, ..link(context, &known.chain) });
-    context.put(&PEERS, &known.chain, &Peer { epoch: 0, validators, ..known });
+    require(
+        context,
+        peer(context, &trusted).is_err(),
+        "the successor is already connected",
+    )?;
+    require(
+        context,
+        ValidatorSet::new(Epoch(0), validators.clone()).is_ok(),
+        "the validators are invalid",
+    )?;
+    save_link(
+        context,
+        &Link {
+            trusted,
+            ..link(context, &known.chain)
+        },
+    );
+    context.put(
+        &PEERS,
+        &known.chain,
+        &Peer {
+            epoch: 0,
+            validators,
+            ..known
+        },
+    );
     Ok(())
 }
 
 /// Carries the bridges over to a successor chain.
 pub(super) fn succeed(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
-    let Some(peers) = context.get(&PEER_IDS, &()) else { return };
+    let Some(peers) = context.get(&PEER_IDS, &()) else {
+        return;
+    };
     for peer in peers {
-        save_link(context, &context.get(&LINKS, &peer).unwrap_or(Link::new(predecessor, peer)));
+        save_link(
+            context,
+            &context
+                .get(&LINKS, &peer)
+                .unwrap_or(Link::new(predecessor, peer)),
+        );
     }
     // Peers may have claimed transfers that the predecessor made after its last snapshot.
-    context.put(&NEXT_ID, &(), &context.get(&NEXT_ID, &()).unwrap_or(0).saturating_add(1 << 32));
+    context.put(
+        &NEXT_ID,
+        &(),
+        &context
+            .get(&NEXT_ID, &())
+            .unwrap_or(0)
+            .saturating_add(1 << 32),
+    );
 }
 
 /// Returns the ids under which a peer may know this chain, oldest first.
 fn own_ids(context: &Context<'_, '_>, link: &Link) -> Vec<[u8; 32]> {
     let own = context.chain.0.0;
-    let earlier = if link.own == own { None } else { context.get(&wmall_ledger::PREDECESSORS, &()) };
+    let earlier = if link.own == own {
+        None
+    } else {
+        context.get(&wmall_ledger::PREDECESSORS, &())
+    };
     earlier.into_iter().flatten().chain([own]).collect()
 }
 
 /// Returns whether the peer has claimed a transfer, and as of when. A successor needs a proof for each of its ids.
-fn is_claimed(context: &mut Context<'_, '_>, peer: &Peer, id: u64, proof: &[u8]) -> Outcome<(bool, u64)> {
+fn is_claimed(
+    context: &mut Context<'_, '_>,
+    peer: &Peer,
+    id: u64,
+    proof: &[u8],
+) -> Outcome<(bool, u64)> {
     let ids = own_ids(context, &open_link(context, peer)?);
-    let proofs: Vec<Vec<u8>> = if ids.len() == 1 { vec![proof.into()] } else { decoded(proof)? };
-    require(context, proofs.len() == ids.len(), "the proofs must cover every id that this chain has had")?;
-    ids.into_iter().zip(proofs).try_fold((false, u64::MAX), |(is_claimed, earliest), (own, proof)| {
-        let (entry, time) = proven(context, peer, &CLAIMED.key(&(own, id)), &proof)?;
-        Ok((is_claimed || entry.is_some(), earliest.min(time)))
-    })
+    let proofs: Vec<Vec<u8>> = if ids.len() == 1 {
+        vec![proof.into()]
+    } else {
+        decoded(proof)?
+    };
+    require(
+        context,
+        proofs.len() == ids.len(),
+        "the proofs must cover every id that this chain has had",
+    )?;
+    ids.into_iter().zip(proofs).try_fold(
+        (false, u64::MAX),
+        |(is_claimed, earliest), (own, proof)| {
+            let (entry, time) = proven(context, peer, &CLAIMED.key(&(own, id)), &proof)?;
+            Ok((is_claimed || entry.is_some(), earliest.min(time)))
+        },
+    )
 }

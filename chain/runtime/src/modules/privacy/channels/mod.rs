@@ -33,7 +33,10 @@ pub(crate) struct Section {
 
 /// Returns the genesis section that makes a chain a channel.
 pub fn sections(name: &str) -> Sections {
-    Sections::from([(Channels::NAME.into(), [("name".into(), name.into())].into_iter().collect())])
+    Sections::from([(
+        Channels::NAME.into(),
+        [("name".into(), name.into())].into_iter().collect(),
+    )])
 }
 
 /// Returns the name of the channel that has these genesis sections, or `None` for any other chain.
@@ -61,40 +64,75 @@ impl Module for Channels {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Connect { peer: chain, epoch, validators, side } => connect(
+            Act::Connect {
+                peer: chain,
+                epoch,
+                validators,
+                side,
+            } => connect(
                 context,
-                Peer { chain, epoch, validators, asset: AssetId(0), is_voucher: false, locked: 0 },
+                Peer {
+                    chain,
+                    epoch,
+                    validators,
+                    asset: AssetId(0),
+                    is_voucher: false,
+                    locked: 0,
+                },
                 side,
             ),
-            Act::Follow { peer: chain, checkpoint } => {
-                follow(context, peer(context, &chain)?, decoded(&checkpoint)?)
-            }
-            Act::Send { peer: chain, to, units, timeout_ms, ref reference } => {
-                once(context, reference, &act.body(), |context| {
-                    send(context, peer(context, &chain)?, to, units, timeout_ms)
-                })
-            }
-            Act::Claim { peer: chain, id, proof } => claim(context, peer(context, &chain)?, id, &proof),
-            Act::Pause { .. } | Act::Repoint { .. } if context.sender != wmall_ledger::council() => {
+            Act::Follow {
+                peer: chain,
+                checkpoint,
+            } => follow(context, peer(context, &chain)?, decoded(&checkpoint)?),
+            Act::Send {
+                peer: chain,
+                to,
+                units,
+                timeout_ms,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                send(context, peer(context, &chain)?, to, units, timeout_ms)
+            }),
+            Act::Claim {
+                peer: chain,
+                id,
+                proof,
+            } => claim(context, peer(context, &chain)?, id, &proof),
+            Act::Pause { .. } | Act::Repoint { .. }
+                if context.sender != wmall_ledger::council() =>
+            {
                 Err(Code::NotCouncil.into())
             }
             Act::Pause { peer, paused } => execute::pause(context, &peer, paused),
-            Act::Repoint { peer: chain, successor, validators } => {
-                execute::repoint(context, peer(context, &chain)?, successor, validators)
-            }
+            Act::Repoint {
+                peer: chain,
+                successor,
+                validators,
+            } => execute::repoint(context, peer(context, &chain)?, successor, validators),
             Act::Settle { id, proof } => settle(context, id, &proof),
         }
     }
 
-    fn launch(section: Section, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {
-        if let Some(predecessor) = genesis.predecessor.as_ref().filter(|_| launch.protocol() >= 4) {
+    fn launch(
+        section: Section,
+        genesis: &Genesis,
+        launch: &mut Launch<'_>,
+    ) -> Result<(), BadGenesis> {
+        if let Some(predecessor) = genesis
+            .predecessor
+            .as_ref()
+            .filter(|_| launch.protocol() >= 4)
+        {
             launch.run(CHANNELS_MODULE, |context| {
                 execute::succeed(context, predecessor.chain);
                 Ok(())
             })?;
         }
         match section.name {
-            Some(name) if !is_text(&name, 64) => Err(BadGenesis::Section("a name has 1 to 64 bytes".into())),
+            Some(name) if !is_text(&name, 64) => {
+                Err(BadGenesis::Section("a name has 1 to 64 bytes".into()))
+            }
             _ => Ok(()),
         }
     }
@@ -102,9 +140,14 @@ impl Module for Channels {
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
         let peers = peers(state)?;
         for Peer { asset, .. } in &peers {
-            let locked = sum(peers.iter().filter(|peer| peer.asset == *asset).map(|peer| peer.locked));
+            let locked = sum(peers
+                .iter()
+                .filter(|peer| peer.asset == *asset)
+                .map(|peer| peer.locked));
             if balance(state, &pot(CHANNELS_MODULE, LOCKED), *asset)? < locked {
-                return Ok(Some(format!("the locked units of asset {asset} are not covered")));
+                return Ok(Some(format!(
+                    "the locked units of asset {asset} are not covered"
+                )));
             }
         }
         Ok(None)

@@ -26,7 +26,9 @@ pub(crate) enum Response {
 
 pub(super) fn peers(state: Reader<'_>) -> Result<Vec<Peer>, StateError> {
     let ids = state.get(&PEER_IDS, &())?.unwrap_or_default();
-    ids.iter().filter_map(|id| state.get(&PEERS, id).transpose()).collect()
+    ids.iter()
+        .filter_map(|id| state.get(&PEERS, id).transpose())
+        .collect()
 }
 
 impl ModuleQuery for Query {
@@ -39,7 +41,9 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Peers {} => Response::Peers(peers(state)?),
-            Self::Outbox { from } => Response::Outbox(page(state, &OUTBOX, from.into()..=u128::MAX, PAGE)?),
+            Self::Outbox { from } => {
+                Response::Outbox(page(state, &OUTBOX, from.into()..=u128::MAX, PAGE)?)
+            }
         })
     }
 }

@@ -60,7 +60,8 @@ pub struct Transfer {
 /// The link of each bridge, under every id that its peer has had. A bridge from before protocol 4 may have none.
 pub const LINKS: Table<[u8; 32], Link> = Table::new(CHANNELS_MODULE, "links");
 /// The entries of [`OUTBOX`] that lock an asset, with that asset. Needs protocol 4.
-pub const BOUND_OUTBOX: Table<Position, (Transfer, AssetId)> = Table::new(CHANNELS_MODULE, "bound-outbox");
+pub const BOUND_OUTBOX: Table<Position, (Transfer, AssetId)> =
+    Table::new(CHANNELS_MODULE, "bound-outbox");
 
 /// What a bridge keeps when a chain continues as a successor. Both sides go on using the ids under which they connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -84,6 +85,12 @@ pub struct Link {
 impl Link {
     /// Returns the link of a bridge that has no entry.
     pub fn new(own: [u8; 32], peer: [u8; 32]) -> Self {
-        Self { peer, own, trusted: peer, bound: None, is_paused: false }
+        Self {
+            peer,
+            own,
+            trusted: peer,
+            bound: None,
+            is_paused: false,
+        }
     }
 }

@@ -4,7 +4,9 @@ use wmall_proofs::Binding;
 use wmall_proofs::credential::Showing;
 
 use super::purposes::Enrol;
-use super::state::{Allowance, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header, messages};
+use super::state::{
+    Allowance, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header, messages,
+};
 use crate::framework::proof::Claim;
 use crate::modules::prelude::*;
 
@@ -29,7 +31,9 @@ pub enum Act {
         backup: Vec<u8>,
     },
     /// As an issuer, certifies up to 64 holders.
-    Certify { certificates: Vec<WeeklyCertificate> },
+    Certify {
+        certificates: Vec<WeeklyCertificate>,
+    },
     /// Opens a purpose of the sender, who pays the budget of its allowance.
     Open { name: String, terms: PurposeTerms },
     /// Makes the sender the session of a pseudonym, until the week ends.
@@ -69,31 +73,68 @@ impl Action for Act {
         match self {
             Self::Found(issuer) => say!("[Become|Became] an issuer of credentials")
                 .note("attributes", Part::list(&issuer.attributes)),
-            Self::Apply { issuer, .. } => say!("[Apply|Applied] for credentials from {issuer}", issuer),
+            Self::Apply { issuer, .. } => {
+                say!("[Apply|Applied] for credentials from {issuer}", issuer)
+            }
             Self::Certify { certificates } => {
-                say!("[Issue|Issued] credentials for {count} holders", count = certificates.len())
+                say!(
+                    "[Issue|Issued] credentials for {count} holders",
+                    count = certificates.len()
+                )
             }
             Self::Open { name, .. } => say!("[Open|Opened] the purpose {name}", name),
-            Self::Enrol(Enrol { purpose: PurposeId { owner, name }, .. }) => {
-                say!("[Start|Started] a session for {name} of {owner}", name, owner)
+            Self::Enrol(Enrol {
+                purpose: PurposeId { owner, name },
+                ..
+            }) => {
+                say!(
+                    "[Start|Started] a session for {name} of {owner}",
+                    name,
+                    owner
+                )
             }
-            Self::Pay { purpose: PurposeId { owner, name }, asset, units, reference } => {
+            Self::Pay {
+                purpose: PurposeId { owner, name },
+                asset,
+                units,
+                reference,
+            } => {
                 let amount = amount(asset, units);
-                say!("[Send|Sent] {amount} to {owner}, under a pseudonym of {name}", amount, owner, name)
-                    .reference(reference)
+                say!(
+                    "[Send|Sent] {amount} to {owner}, under a pseudonym of {name}",
+                    amount,
+                    owner,
+                    name
+                )
+                .reference(reference)
             }
-            Self::Vote { purpose: PurposeId { owner, name }, .. } => {
+            Self::Vote {
+                purpose: PurposeId { owner, name },
+                ..
+            } => {
                 say!("[Vote|Voted] in {name} of {owner}", name, owner)
             }
         }
     }
 
     fn proof(&mut self) -> Option<&mut Vec<u8>> {
-        if let Self::Enrol(enrol) = self { Some(&mut enrol.proof) } else { None }
+        if let Self::Enrol(enrol) = self {
+            Some(&mut enrol.proof)
+        } else {
+            None
+        }
     }
 
     fn claim(self, chain: &[u8; 32], binding: Binding) -> Option<Claim> {
-        let Self::Enrol(Enrol { purpose, issuer, issuer_key, week, disclosed, pseudonym, proof }) = self
+        let Self::Enrol(Enrol {
+            purpose,
+            issuer,
+            issuer_key,
+            week,
+            disclosed,
+            pseudonym,
+            proof,
+        }) = self
         else {
             return None;
         };
@@ -113,9 +154,10 @@ impl Action for Act {
     fn named(self) -> Vec<AccountId> {
         match self {
             Self::Apply { issuer, .. } => vec![issuer],
-            Self::Certify { certificates } => {
-                certificates.iter().map(|certificate| certificate.holder).collect()
-            }
+            Self::Certify { certificates } => certificates
+                .iter()
+                .map(|certificate| certificate.holder)
+                .collect(),
             Self::Pay { purpose, .. } => vec![purpose.owner],
             _ => Vec::new(),
         }
@@ -124,7 +166,16 @@ impl Action for Act {
     fn outgoing(&self, of: AssetId) -> u64 {
         match *self {
             Self::Open {
-                terms: PurposeTerms { allowance: Some(Allowance { asset, budget: units, .. }), .. },
+                terms:
+                    PurposeTerms {
+                        allowance:
+                            Some(Allowance {
+                                asset,
+                                budget: units,
+                                ..
+                            }),
+                        ..
+                    },
                 ..
             }
             | Self::Pay { asset, units, .. }
@@ -141,7 +192,12 @@ impl Action for Act {
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        let Self::Certify { certificates } = self else { return None };
-        Some(Visibility { audience: Audience::Auditors, is_batch: certificates.len() > 1 })
+        let Self::Certify { certificates } = self else {
+            return None;
+        };
+        Some(Visibility {
+            audience: Audience::Auditors,
+            is_batch: certificates.len() > 1,
+        })
     }
 }

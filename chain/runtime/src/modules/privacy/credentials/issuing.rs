@@ -3,7 +3,9 @@
 use wmall_proofs::credential::{REQUEST_BYTES, SIGNATURE_BYTES, is_issuer_key};
 
 use super::error::Error;
-use super::state::{HOLDERS, Holder, ISSUERS, Issuer, PLAIN, WeeklyCertificate, holder_position, week_of};
+use super::state::{
+    HOLDERS, Holder, ISSUERS, Issuer, PLAIN, WeeklyCertificate, holder_position, week_of,
+};
 use crate::modules::prelude::*;
 
 pub(super) const MAX_TEXT: usize = 64;
@@ -15,9 +17,9 @@ const KEY_WORK: u64 = 64 << 10;
 
 /// Whether `texts` are distinct, and each has 1 to 64 bytes.
 pub(super) fn are_names(texts: &[String]) -> bool {
-    texts
-        .iter()
-        .all(|text| is_text(text, MAX_TEXT) && texts.iter().filter(|other| *other == text).count() == 1)
+    texts.iter().all(|text| {
+        is_text(text, MAX_TEXT) && texts.iter().filter(|other| *other == text).count() == 1
+    })
 }
 
 pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
@@ -31,10 +33,19 @@ pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
             return Err(Error::AlreadyExists.into());
         }
     }
-    let fits = (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len()) && are_names(&issuer.attributes);
-    require(context, fits, "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes")?;
+    let fits =
+        (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len()) && are_names(&issuer.attributes);
+    require(
+        context,
+        fits,
+        "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes",
+    )?;
     context.charge(KEY_WORK);
-    require(context, is_issuer_key(&issuer.key), "the issuer's key is invalid")?;
+    require(
+        context,
+        is_issuer_key(&issuer.key),
+        "the issuer's key is invalid",
+    )?;
     context.put(&ISSUERS, &sender, issuer);
     Ok(())
 }
@@ -45,7 +56,9 @@ pub(super) fn apply(
     request: Vec<u8>,
     backup: Vec<u8>,
 ) -> Outcome {
-    context.get(&ISSUERS, &issuer).ok_or(Error::NotCredentialIssuer)?;
+    context
+        .get(&ISSUERS, &issuer)
+        .ok_or(Error::NotCredentialIssuer)?;
     require(
         context,
         request.len() == REQUEST_BYTES && backup.len() <= MAX_BACKUP,
@@ -54,16 +67,32 @@ pub(super) fn apply(
     let account = context.sender;
     let at = holder_position(&issuer, &context.sender);
     if context.get(&HOLDERS, &at).is_some() {
-        return Err(
-            context.reject(Error::AlreadyExists.into(), "this account has already applied to the issuer")
-        );
+        return Err(context.reject(
+            Error::AlreadyExists.into(),
+            "this account has already applied to the issuer",
+        ));
     }
-    context.put(&HOLDERS, &at, &Holder { issuer, account, request, backup, certificates: Vec::new() });
+    context.put(
+        &HOLDERS,
+        &at,
+        &Holder {
+            issuer,
+            account,
+            request,
+            backup,
+            certificates: Vec::new(),
+        },
+    );
     Ok(())
 }
 
-pub(super) fn certify(context: &mut Context<'_, '_>, certificates: Vec<WeeklyCertificate>) -> Outcome {
-    let issuer = context.get(&ISSUERS, &context.sender).ok_or(Error::NotCredentialIssuer)?;
+pub(super) fn certify(
+    context: &mut Context<'_, '_>,
+    certificates: Vec<WeeklyCertificate>,
+) -> Outcome {
+    let issuer = context
+        .get(&ISSUERS, &context.sender)
+        .ok_or(Error::NotCredentialIssuer)?;
     let now = week_of(context.time.0);
     require(
         context,
@@ -87,7 +116,11 @@ pub(super) fn certify(context: &mut Context<'_, '_>, certificates: Vec<WeeklyCer
         let is_kept = |old: &WeeklyCertificate| old.week >= now && old.week != new.week;
         if is_plain {
             let key = (context.sender, issuer.key.clone(), new.holder);
-            let kept = context.get(&PLAIN, &key).unwrap_or_default().into_iter().filter(is_kept);
+            let kept = context
+                .get(&PLAIN, &key)
+                .unwrap_or_default()
+                .into_iter()
+                .filter(is_kept);
             context.put(&PLAIN, &key, &kept.chain([new.clone()]).collect());
             continue;
         }

@@ -42,17 +42,24 @@ impl Module for Credentials {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
             Act::Found(issuer) => issuing::found(context, &issuer),
-            Act::Apply { issuer, request, backup } => issuing::apply(context, issuer, request, backup),
+            Act::Apply {
+                issuer,
+                request,
+                backup,
+            } => issuing::apply(context, issuer, request, backup),
             Act::Certify { certificates } => issuing::certify(context, certificates),
             Act::Open { name, terms } => purposes::open(context, name, terms),
             Act::Enrol(enrol) => purposes::enrol(context, enrol),
-            Act::Pay { ref purpose, asset, units, ref reference } => {
-                once(context, reference, &act.body(), |context| {
-                    let pseudonym = purposes::pay(context, purpose, asset, units)?;
-                    emit(context, NAME, &Event::Paid { pseudonym });
-                    Ok(())
-                })
-            }
+            Act::Pay {
+                ref purpose,
+                asset,
+                units,
+                ref reference,
+            } => once(context, reference, &act.body(), |context| {
+                let pseudonym = purposes::pay(context, purpose, asset, units)?;
+                emit(context, NAME, &Event::Paid { pseudonym });
+                Ok(())
+            }),
             Act::Vote { purpose, option } => purposes::vote(context, &purpose, option),
         }
     }
@@ -62,16 +69,31 @@ impl Module for Credentials {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = HOLDERS.position_of(key) else { return Ok(Vec::new()) };
-        let parties = |holder: Holder| [holder.account, holder.issuer].map(Audience::Account).to_vec();
-        Ok(state.get(&HOLDERS, &at)?.map_or(vec![Audience::Everyone], parties))
+        let Some(at) = HOLDERS.position_of(key) else {
+            return Ok(Vec::new());
+        };
+        let parties = |holder: Holder| {
+            [holder.account, holder.issuer]
+                .map(Audience::Account)
+                .to_vec()
+        };
+        Ok(state
+            .get(&HOLDERS, &at)?
+            .map_or(vec![Audience::Everyone], parties))
     }
 
     /// An issuer's key derives from its account's key, so it is void until the issuer registers again.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let account = crate::keys::KeyReplaced::received(caller, request)?.account;
         if let Some(issuer) = context.get(&ISSUERS, &account) {
-            context.put(&ISSUERS, &account, &Issuer { key: Vec::new(), ..issuer });
+            context.put(
+                &ISSUERS,
+                &account,
+                &Issuer {
+                    key: Vec::new(),
+                    ..issuer
+                },
+            );
         }
         Ok(())
     }

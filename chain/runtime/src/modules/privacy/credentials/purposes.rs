@@ -3,8 +3,8 @@
 use super::error::Error;
 use super::issuing::{MAX_TEXT, are_names};
 use super::state::{
-    Enrolment, HOLDERS, ISSUERS, PLAIN, PSEUDONYMS, PURPOSES, Purpose, PurposeId, PurposeTerms, SESSIONS,
-    holder_position, week_of,
+    Enrolment, HOLDERS, ISSUERS, PLAIN, PSEUDONYMS, PURPOSES, Purpose, PurposeId, PurposeTerms,
+    SESSIONS, holder_position, week_of,
 };
 use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
@@ -38,13 +38,25 @@ pub struct Enrol {
 }
 
 pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTerms) -> Outcome {
-    let id = PurposeId { owner: context.sender, name };
-    let issuer = context.get(&ISSUERS, &terms.issuer).ok_or(Error::NotCredentialIssuer)?;
+    let id = PurposeId {
+        owner: context.sender,
+        name,
+    };
+    let issuer = context
+        .get(&ISSUERS, &terms.issuer)
+        .ok_or(Error::NotCredentialIssuer)?;
     if context.get(&PURPOSES, &id).is_some() {
-        return Err(context
-            .reject(Error::AlreadyExists.into(), "this account has already used the name for a purpose"));
+        return Err(context.reject(
+            Error::AlreadyExists.into(),
+            "this account has already used the name for a purpose",
+        ));
     }
-    let are_values = terms.requires.iter().flatten().chain([&id.name]).all(|text| is_text(text, MAX_TEXT));
+    let are_values = terms
+        .requires
+        .iter()
+        .flatten()
+        .chain([&id.name])
+        .all(|text| is_text(text, MAX_TEXT));
     require(
         context,
         are_values && terms.requires.len() == issuer.attributes.len(),
@@ -57,7 +69,11 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
         "a poll has 2 to 16 distinct options, each of 1 to 64 bytes",
     )?;
     let lasts = terms.until_ms.saturating_sub(context.time.0);
-    require(context, (1..=MAX_AHEAD_MS).contains(&lasts), "a purpose closes within the next ten years")?;
+    require(
+        context,
+        (1..=MAX_AHEAD_MS).contains(&lasts),
+        "a purpose closes within the next ten years",
+    )?;
     if let Some(allowance) = terms.allowance {
         require(
             context,
@@ -68,7 +84,15 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
         context.transfer((&id.owner, &budgets), allowance.asset, allowance.budget)?;
         context.schedule(Time(terms.until_ms), encode(&id));
     }
-    context.put(&PURPOSES, &id, &Purpose { votes: vec![0; terms.options.len()], enrolled: 0, terms });
+    context.put(
+        &PURPOSES,
+        &id,
+        &Purpose {
+            votes: vec![0; terms.options.len()],
+            enrolled: 0,
+            terms,
+        },
+    );
     Ok(())
 }
 
@@ -76,8 +100,17 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
 pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Outcome {
     let mut purpose = context.get(&PURPOSES, id).ok_or(Error::PurposeClosed)?;
     let budgets = context.pot(BUDGETS);
-    if let Some(allowance) = purpose.terms.allowance.as_mut().filter(|allowance| allowance.budget > 0) {
-        context.transfer((&budgets, &id.owner), allowance.asset, std::mem::take(&mut allowance.budget))?;
+    if let Some(allowance) = purpose
+        .terms
+        .allowance
+        .as_mut()
+        .filter(|allowance| allowance.budget > 0)
+    {
+        context.transfer(
+            (&budgets, &id.owner),
+            allowance.asset,
+            std::mem::take(&mut allowance.budget),
+        )?;
         context.put(&PURPOSES, id, &purpose);
     }
     Ok(())
@@ -91,12 +124,28 @@ fn open_purpose(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<Purpose> {
 }
 
 pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
-    let Enrol { purpose: id, issuer, issuer_key, week, disclosed, pseudonym, .. } = shown;
+    let Enrol {
+        purpose: id,
+        issuer,
+        issuer_key,
+        week,
+        disclosed,
+        pseudonym,
+        ..
+    } = shown;
     let mut purpose = open_purpose(context, &id)?;
     let session = context.sender;
-    let key = context.get(&ISSUERS, &purpose.terms.issuer).ok_or(Error::NotCredentialIssuer)?.key;
+    let key = context
+        .get(&ISSUERS, &purpose.terms.issuer)
+        .ok_or(Error::NotCredentialIssuer)?
+        .key;
     if (issuer, issuer_key, week, &disclosed)
-        != (purpose.terms.issuer, key, week_of(context.time.0), &purpose.terms.requires)
+        != (
+            purpose.terms.issuer,
+            key,
+            week_of(context.time.0),
+            &purpose.terms.requires,
+        )
     {
         return Err(Error::WrongCredential.into());
     }
@@ -118,7 +167,10 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
     match &earlier {
         // The session of an earlier enrolment may have gone on to another pseudonym.
         Some(earlier)
-            if context.get(&SESSIONS, &(id.clone(), earlier.session)).as_ref() == Some(&pseudonym) =>
+            if context
+                .get(&SESSIONS, &(id.clone(), earlier.session))
+                .as_ref()
+                == Some(&pseudonym) =>
         {
             context.delete(&SESSIONS, &(id.clone(), earlier.session));
         }
@@ -138,7 +190,11 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
     context.put(
         &PSEUDONYMS,
         &at,
-        &Enrolment { session, week, has_voted: earlier.is_some_and(|earlier| earlier.has_voted) },
+        &Enrolment {
+            session,
+            week,
+            has_voted: earlier.is_some_and(|earlier| earlier.has_voted),
+        },
     );
     context.put(&SESSIONS, &(id, session), &pseudonym);
     Ok(())
@@ -146,31 +202,47 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
 
 /// Returns the pseudonym that the sender acts for this week.
 fn session(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<(Vec<u8>, Enrolment)> {
-    let pseudonym = context.get(&SESSIONS, &(id.clone(), context.sender)).ok_or(Error::NotEnrolled)?;
+    let pseudonym = context
+        .get(&SESSIONS, &(id.clone(), context.sender))
+        .ok_or(Error::NotEnrolled)?;
     let enrolment = context.get(&PSEUDONYMS, &(id.clone(), pseudonym.clone()));
     Ok((
         pseudonym,
-        enrolment.filter(|enrolment| enrolment.week == week_of(context.time.0)).ok_or(Error::NotEnrolled)?,
+        enrolment
+            .filter(|enrolment| enrolment.week == week_of(context.time.0))
+            .ok_or(Error::NotEnrolled)?,
     ))
 }
 
 /// Returns the sender's pseudonym in an open purpose, if it has enrolled this week.
 pub(crate) fn pseudonym(context: &Context<'_, '_>, id: &PurposeId) -> Option<Vec<u8>> {
-    open_purpose(context, id).and_then(|_| session(context, id)).ok().map(|(pseudonym, _)| pseudonym)
+    open_purpose(context, id)
+        .and_then(|_| session(context, id))
+        .ok()
+        .map(|(pseudonym, _)| pseudonym)
 }
 
 /// Whether the sender's own account has a certificate for this week that meets the terms of an open purpose.
 pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
-    let Ok(Purpose { terms, .. }) = open_purpose(context, id) else { return false };
+    let Ok(Purpose { terms, .. }) = open_purpose(context, id) else {
+        return false;
+    };
     let signed = context
         .get(&HOLDERS, &holder_position(&terms.issuer, &context.sender))
         .map(|holder| holder.certificates);
-    let Some(issuer) = context.get(&ISSUERS, &terms.issuer).filter(|issuer| !issuer.key.is_empty()) else {
+    let Some(issuer) = context
+        .get(&ISSUERS, &terms.issuer)
+        .filter(|issuer| !issuer.key.is_empty())
+    else {
         return false;
     };
     let plain = context.get(&PLAIN, &(terms.issuer, issuer.key, context.sender));
     // A plain certificate comes first, so that it can correct a signed one.
-    let current = plain.into_iter().chain(signed).flatten().find(|one| one.week == week_of(context.time.0));
+    let current = plain
+        .into_iter()
+        .chain(signed)
+        .flatten()
+        .find(|one| one.week == week_of(context.time.0));
     current.is_some_and(|one| {
         terms
             .requires
@@ -199,9 +271,25 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) ->
     let mut purpose = open_purpose(context, id)?;
     let (pseudonym, enrolment) = session(context, id)?;
     ensure(!enrolment.has_voted, Error::AlreadyVoted)?;
-    require(context, usize::from(option) < purpose.votes.len(), "the poll has no such option")?;
-    purpose.votes.iter_mut().skip(option.into()).take(1).for_each(|votes| *votes = votes.saturating_add(1));
+    require(
+        context,
+        usize::from(option) < purpose.votes.len(),
+        "the poll has no such option",
+    )?;
+    purpose
+        .votes
+        .iter_mut()
+        .skip(option.into())
+        .take(1)
+        .for_each(|votes| *votes = votes.saturating_add(1));
     context.put(&PURPOSES, id, &purpose);
-    context.put(&PSEUDONYMS, &(id.clone(), pseudonym), &Enrolment { has_voted: true, ..enrolment });
+    context.put(
+        &PSEUDONYMS,
+        &(id.clone(), pseudonym),
+        &Enrolment {
+            has_voted: true,
+            ..enrolment
+        },
+    );
     Ok(())
 }

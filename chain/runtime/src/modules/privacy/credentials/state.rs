@@ -31,7 +31,9 @@ pub fn week_of(time_ms: u64) -> u64 {
 
 /// Returns the time at which a week ends.
 pub fn end_of_week(week: u64) -> u64 {
-    week.saturating_add(1).saturating_mul(WEEK_MS).saturating_sub(SINCE_MONDAY_MS)
+    week.saturating_add(1)
+        .saturating_mul(WEEK_MS)
+        .saturating_sub(SINCE_MONDAY_MS)
 }
 
 /// Returns the header of an issuer's credentials on a chain.
@@ -40,7 +42,10 @@ pub fn header(chain: &[u8; 32], issuer: &AccountId) -> Vec<u8> {
 }
 
 /// Returns the messages of a credential: its week, and its attributes' values, of which some may be hidden.
-pub fn messages<'a>(week: u64, values: impl Iterator<Item = Option<&'a String>>) -> Vec<Option<Vec<u8>>> {
+pub fn messages<'a>(
+    week: u64,
+    values: impl Iterator<Item = Option<&'a String>>,
+) -> Vec<Option<Vec<u8>>> {
     [Some(encode(&week))]
         .into_iter()
         .chain(values.map(|value| value.map(|text| text.clone().into_bytes())))

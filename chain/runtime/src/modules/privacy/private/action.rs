@@ -17,7 +17,11 @@ pub enum Act {
     /// Creates a `collection` that the sender owns, with its files in `bucket`.
     Create { collection: String, bucket: String },
     /// As the owner, adds or removes a member.
-    SetMember { collection: String, account: AccountId, is_member: bool },
+    SetMember {
+        collection: String,
+        account: AccountId,
+        is_member: bool,
+    },
     /// As a member, adds the record `id`. Adding it again has no effect.
     Commit {
         collection: String,
@@ -46,23 +50,47 @@ impl Action for Act {
             Self::Create { collection, .. } => {
                 say!("[Create|Created] the collection {collection}", collection)
             }
-            Self::SetMember { collection, account, is_member: true } => {
+            Self::SetMember {
+                collection,
+                account,
+                is_member: true,
+            } => {
                 say!("[Add|Added] {account} to {collection}", account, collection)
             }
-            Self::SetMember { collection, account, .. } => {
-                say!("[Remove|Removed] {account} from {collection}", account, collection)
+            Self::SetMember {
+                collection,
+                account,
+                ..
+            } => {
+                say!(
+                    "[Remove|Removed] {account} from {collection}",
+                    account,
+                    collection
+                )
             }
             Self::Commit { collection, id } => {
-                say!("[Add|Added] private record {id} to {collection}", id, collection)
+                say!(
+                    "[Add|Added] private record {id} to {collection}",
+                    id,
+                    collection
+                )
             }
             Self::Purge { collection, id } => {
-                say!("[Purge|Purged] private record {id} from {collection}", id, collection)
+                say!(
+                    "[Purge|Purged] private record {id} from {collection}",
+                    id,
+                    collection
+                )
             }
         }
     }
 
     fn named(self) -> Vec<AccountId> {
-        if let Self::SetMember { account, .. } = self { vec![account] } else { Vec::new() }
+        if let Self::SetMember { account, .. } = self {
+            vec![account]
+        } else {
+            Vec::new()
+        }
     }
 
     fn is_exit(&self) -> bool {

@@ -12,7 +12,8 @@ pub(crate) use self::error::Error;
 use self::execute::{create, register, set_member};
 use self::query::Query;
 pub use self::state::{
-    COLLECTIONS, Collection, MAX_MEMBERS, PrivateRecord, READERS, RECORDS, commitment, record_position,
+    COLLECTIONS, Collection, MAX_MEMBERS, PrivateRecord, READERS, RECORDS, commitment,
+    record_position,
 };
 use crate::keys::KeyReplaced;
 use crate::modules::prelude::*;
@@ -38,12 +39,17 @@ impl Module for Private {
         match act {
             Act::Register { key } => register(context, &sender, &key)?,
             Act::Create { collection, bucket } => create(context, &collection, bucket)?,
-            Act::SetMember { collection, account, is_member } => {
-                set_member(context, &collection, account, is_member)?
-            }
+            Act::SetMember {
+                collection,
+                account,
+                is_member,
+            } => set_member(context, &collection, account, is_member)?,
             Act::Commit { collection, id } => {
-                let Collection { number, members, .. } =
-                    context.get(&COLLECTIONS, &collection).ok_or(Error::UnknownRecord)?;
+                let Collection {
+                    number, members, ..
+                } = context
+                    .get(&COLLECTIONS, &collection)
+                    .ok_or(Error::UnknownRecord)?;
                 let at = record_position(number, &id);
                 match context.get(&RECORDS, &at) {
                     _ if !members.contains(&sender) => {
@@ -57,13 +63,20 @@ impl Module for Private {
                     None => context.put(
                         &RECORDS,
                         &at,
-                        &PrivateRecord { collection, id, author: sender, time_ms, purged_ms: None },
+                        &PrivateRecord {
+                            collection,
+                            id,
+                            author: sender,
+                            time_ms,
+                            purged_ms: None,
+                        },
                     ),
                 }
             }
             Act::Purge { collection, id } => {
-                let Collection { number, owner, .. } =
-                    context.get(&COLLECTIONS, &collection).ok_or(Error::UnknownRecord)?;
+                let Collection { number, owner, .. } = context
+                    .get(&COLLECTIONS, &collection)
+                    .ok_or(Error::UnknownRecord)?;
                 let at = record_position(number, &id);
                 let record = context
                     .get(&RECORDS, &at)
@@ -78,7 +91,10 @@ impl Module for Private {
                 context.put(
                     &RECORDS,
                     &at,
-                    &PrivateRecord { purged_ms: record.purged_ms.or(Some(time_ms)), ..record },
+                    &PrivateRecord {
+                        purged_ms: record.purged_ms.or(Some(time_ms)),
+                        ..record
+                    },
                 );
             }
         }
@@ -86,7 +102,11 @@ impl Module for Private {
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let KeyReplaced { account, reader_key, .. } = KeyReplaced::received(caller, request)?;
+        let KeyReplaced {
+            account,
+            reader_key,
+            ..
+        } = KeyReplaced::received(caller, request)?;
         match context.get(&READERS, &account).and(reader_key) {
             Some(key) => register(context, &account, &key)?,
             None => context.delete(&READERS, &account),

@@ -8,7 +8,10 @@ use crate::modules::prelude::*;
 #[schemars(rename = "PrivateQuery")]
 pub(crate) enum Query {
     /// Up to 256 records of the collection with this number, in the order of their ids, after an id.
-    Records { collection: u32, after: Option<RecordId> },
+    Records {
+        collection: u32,
+        after: Option<RecordId>,
+    },
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -23,9 +26,14 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Vec<PrivateRecord>, StateError> {
         let Self::Records { collection, after } = self;
-        let first = after
-            .map_or(position(collection, 0).0, |id| record_position(collection, &id.0).0.saturating_add(1));
+        let first = after.map_or(position(collection, 0).0, |id| {
+            record_position(collection, &id.0).0.saturating_add(1)
+        });
         let last = position(collection, u128::MAX).0;
-        if first > last { Ok(Vec::new()) } else { page(state, &RECORDS, first..=last, PAGE) }
+        if first > last {
+            Ok(Vec::new())
+        } else {
+            page(state, &RECORDS, first..=last, PAGE)
+        }
     }
 }

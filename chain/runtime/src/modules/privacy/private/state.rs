@@ -50,10 +50,17 @@ pub fn commitment(
     content: &[u8],
 ) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new_derive_key("wmall 2026 private record v1");
-    hasher.update(&encode(&(chain, collection, author, salt))).update(content).finalize().into()
+    hasher
+        .update(&encode(&(chain, collection, author, salt)))
+        .update(content)
+        .finalize()
+        .into()
 }
 
 /// Returns a record's key in [`RECORDS`].
 pub fn record_position(collection: u32, id: &[u8; 32]) -> Position {
-    position(collection, id.first_chunk().copied().map_or(0, u128::from_be_bytes) >> 32)
+    position(
+        collection,
+        id.first_chunk().copied().map_or(0, u128::from_be_bytes) >> 32,
+    )
 }

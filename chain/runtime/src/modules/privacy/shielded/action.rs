@@ -37,7 +37,10 @@ pub struct Move {
 
 impl Move {
     pub(super) fn commitments(&self) -> Vec<[u8; 32]> {
-        self.outputs.iter().map(|output| output.commitment).collect()
+        self.outputs
+            .iter()
+            .map(|output| output.commitment)
+            .collect()
     }
 }
 
@@ -49,7 +52,10 @@ impl Move {
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
     /// Allows hidden amounts of `asset`, or changes its `auditor`. For its issuer, or for POINT the council.
-    Enable { asset: AssetId, auditor: Option<AccountId> },
+    Enable {
+        asset: AssetId,
+        auditor: Option<AccountId>,
+    },
     /// Shields, transfers or unshields.
     Move(Move),
 }
@@ -68,32 +74,61 @@ impl Act {
 
 /// A retry has other notes and commitments, so a reference stands only for what is public.
 pub(super) fn public_part(asset: AssetId, payee: Option<AccountId>, amounts: (u64, u64)) -> Body {
-    Body { module: SHIELDED_MODULE, payload: encode(&(asset, payee, amounts)) }
+    Body {
+        module: SHIELDED_MODULE,
+        payload: encode(&(asset, payee, amounts)),
+    }
 }
 
 /// Returns the [content](crate::payments::Referenced::content) of a reference, from the owner of the first output if that
 /// is not the sender, and the units that are shielded and unshielded.
-pub fn reference_content(asset: AssetId, payee: Option<AccountId>, amounts: (u64, u64)) -> [u8; 32] {
+pub fn reference_content(
+    asset: AssetId,
+    payee: Option<AccountId>,
+    amounts: (u64, u64),
+) -> [u8; 32] {
     crate::payments::content_of(&public_part(asset, payee, amounts))
 }
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Enable { asset, auditor: None } => {
-                say!("[Allow|Allowed] hidden amounts of {asset}, without an auditor", asset)
+            Self::Enable {
+                asset,
+                auditor: None,
+            } => {
+                say!(
+                    "[Allow|Allowed] hidden amounts of {asset}, without an auditor",
+                    asset
+                )
             }
-            Self::Enable { asset, auditor: Some(auditor) } => {
-                say!("[Allow|Allowed] hidden amounts of {asset}, audited by {auditor}", asset, auditor)
+            Self::Enable {
+                asset,
+                auditor: Some(auditor),
+            } => {
+                say!(
+                    "[Allow|Allowed] hidden amounts of {asset}, audited by {auditor}",
+                    asset,
+                    auditor
+                )
             }
-            Self::Move(Move { asset, shield, unshield, outputs, reference, .. }) => {
+            Self::Move(Move {
+                asset,
+                shield,
+                unshield,
+                outputs,
+                reference,
+                ..
+            }) => {
                 let public = [
-                    (*shield > 0).then(|| message!("{amount} shielded", amount = amount(asset, shield))),
+                    (*shield > 0)
+                        .then(|| message!("{amount} shielded", amount = amount(asset, shield))),
                     (*unshield > 0)
                         .then(|| message!("{amount} unshielded", amount = amount(asset, unshield))),
                 ];
-                let notes =
-                    outputs.iter().map(|output| message!("a hidden amount to {to}", to = output.owner));
+                let notes = outputs
+                    .iter()
+                    .map(|output| message!("a hidden amount to {to}", to = output.owner));
                 let parts = Part::list(public.into_iter().flatten().chain(notes));
                 say!("[Move|Moved] hidden {asset}: {parts}", asset, parts).reference(reference)
             }
@@ -109,18 +144,27 @@ impl Action for Act {
     }
 
     fn claim(self, _: &[u8; 32], binding: Binding) -> Option<Claim> {
-        let Self::Move(action) = self else { return None };
+        let Self::Move(action) = self else {
+            return None;
+        };
         (!action.outputs.is_empty()).then(|| {
-            Claim::Range(RangeClaim { binding, commitments: action.commitments(), proof: action.proof })
+            Claim::Range(RangeClaim {
+                binding,
+                commitments: action.commitments(),
+                proof: action.proof,
+            })
         })
     }
 
     fn named(self) -> Vec<AccountId> {
         match self {
             Self::Enable { auditor, .. } => Vec::from_iter(auditor),
-            Self::Move(action) => {
-                action.outputs.iter().map(|output| output.owner).chain(action.auditor).collect()
-            }
+            Self::Move(action) => action
+                .outputs
+                .iter()
+                .map(|output| output.owner)
+                .chain(action.auditor)
+                .collect(),
         }
     }
 

@@ -5,7 +5,9 @@ use wmall_proofs::amount::{self, MAX_COMMITMENTS};
 
 use super::action::Move;
 use super::error::Error;
-use super::state::{HiddenNote, MAX_INPUTS, NEXT_ID, NOTES, POOL, POOLS, Pool, SEALED_BYTES, note_position};
+use super::state::{
+    HiddenNote, MAX_INPUTS, NEXT_ID, NOTES, POOL, POOLS, Pool, SEALED_BYTES, note_position,
+};
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::private::READERS;
@@ -14,7 +16,11 @@ use crate::private::READERS;
 const POINT_WORK: u64 = 1024;
 const BALANCE_WORK: u64 = 8192;
 
-pub(super) fn enable(context: &mut Context<'_, '_>, asset: AssetId, auditor: Option<AccountId>) -> Outcome {
+pub(super) fn enable(
+    context: &mut Context<'_, '_>,
+    asset: AssetId,
+    auditor: Option<AccountId>,
+) -> Outcome {
     let issuer = context.asset(asset).ok_or(Code::UnknownAsset)?.issuer;
     match context.get(&POINT, &()) == Some(asset) {
         true if context.sender != council() => return Err(Code::NotCouncil.into()),
@@ -22,26 +28,53 @@ pub(super) fn enable(context: &mut Context<'_, '_>, asset: AssetId, auditor: Opt
         _ => {}
     }
     auditor
-        .map(|auditor| context.get(&READERS, &auditor).ok_or(crate::private::Error::NoReaderKey))
+        .map(|auditor| {
+            context
+                .get(&READERS, &auditor)
+                .ok_or(crate::private::Error::NoReaderKey)
+        })
         .transpose()?;
     let at = Position(asset.0.into());
-    let (total, before) = context.get(&POOLS, &at).map_or((0, None), |pool| (pool.total, pool.auditor));
+    let (total, before) = context
+        .get(&POOLS, &at)
+        .map_or((0, None), |pool| (pool.total, pool.auditor));
     // An auditor that does not sign freezes every note, and the holders have not agreed to that.
-    let may_freeze = context.get(&ASSET_TERMS, &asset).is_some_and(|terms| terms.freezable);
+    let may_freeze = context
+        .get(&ASSET_TERMS, &asset)
+        .is_some_and(|terms| terms.freezable);
     require(
         context,
         total == 0 || before.is_some() || auditor.is_none() || may_freeze,
         "an asset that cannot be frozen gets its first auditor only while the pool is empty",
     )?;
-    context.put(&POOLS, &at, &Pool { asset, auditor, total });
+    context.put(
+        &POOLS,
+        &at,
+        &Pool {
+            asset,
+            auditor,
+            total,
+        },
+    );
     Ok(())
 }
 
 pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
-    let &Move { asset, shield, unshield, .. } = action;
+    let &Move {
+        asset,
+        shield,
+        unshield,
+        ..
+    } = action;
     let sender = context.sender;
-    let mut pool = context.get(&POOLS, &Position(asset.0.into())).ok_or(Error::HiddenNotEnabled)?;
-    if action.auditor != pool.auditor || pool.auditor.is_some_and(|auditor| !context.acts_for(&auditor)) {
+    let mut pool = context
+        .get(&POOLS, &Position(asset.0.into()))
+        .ok_or(Error::HiddenNotEnabled)?;
+    if action.auditor != pool.auditor
+        || pool
+            .auditor
+            .is_some_and(|auditor| !context.acts_for(&auditor))
+    {
         return Err(Error::NeedsAuditor.into());
     }
     let lengths = (SEALED_BYTES, pool.auditor.map_or(0, |_| SEALED_BYTES));
@@ -49,7 +82,10 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
         && action.outputs.len() <= MAX_COMMITMENTS
         && (shield > 0 || !action.spend.is_empty())
         && action.proof.len() == amount::proof_length(action.outputs.len())
-        && action.outputs.iter().all(|output| (output.for_owner.len(), output.for_auditor.len()) == lengths);
+        && action
+            .outputs
+            .iter()
+            .all(|output| (output.for_owner.len(), output.for_auditor.len()) == lengths);
     require(
         context,
         fits,
@@ -61,7 +97,9 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     let mut inputs = Vec::new();
     for id in &action.spend {
         let at = note_position(&sender, *id);
-        let note = context.get(&NOTES, &at).filter(|note| (note.output.owner, note.asset) == (sender, asset));
+        let note = context
+            .get(&NOTES, &at)
+            .filter(|note| (note.output.owner, note.asset) == (sender, asset));
         inputs.push(note.ok_or(Error::UnknownNote)?.output.commitment);
         context.delete(&NOTES, &at);
     }
@@ -70,25 +108,41 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
             .saturating_mul(inputs.len().saturating_add(action.outputs.len()) as u64)
             .saturating_add(BALANCE_WORK),
     );
-    if !amount::balances((&inputs, shield), (&action.commitments(), unshield), &action.offset) {
+    if !amount::balances(
+        (&inputs, shield),
+        (&action.commitments(), unshield),
+        &action.offset,
+    ) {
         return Err(Error::Unbalanced.into());
     }
     let mut id = context.get(&NEXT_ID, &()).unwrap_or(0);
     for output in &action.outputs {
-        context.get(&READERS, &output.owner).ok_or(crate::private::Error::NoReaderKey)?;
+        context
+            .get(&READERS, &output.owner)
+            .ok_or(crate::private::Error::NoReaderKey)?;
         context.put(
             &NOTES,
             &note_position(&output.owner, id),
-            &HiddenNote { id, asset, from: sender, output: output.clone() },
+            &HiddenNote {
+                id,
+                asset,
+                from: sender,
+                output: output.clone(),
+            },
         );
         context.appoint(output.owner);
         id = add(id, 1)?;
     }
     context.put(&NEXT_ID, &(), &id);
-    pool.total = add(pool.total, shield)?.checked_sub(unshield).ok_or(Error::PoolEmpty)?;
+    pool.total = add(pool.total, shield)?
+        .checked_sub(unshield)
+        .ok_or(Error::PoolEmpty)?;
     context.put(&POOLS, &Position(asset.0.into()), &pool);
     let account = context.pot(POOL);
-    for (parties, units) in [((&sender, &account), shield), ((&account, &sender), unshield)] {
+    for (parties, units) in [
+        ((&sender, &account), shield),
+        ((&account, &sender), unshield),
+    ] {
         if units > 0 {
             context.transfer(parties, asset, units)?;
         }

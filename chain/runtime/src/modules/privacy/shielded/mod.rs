@@ -16,7 +16,9 @@ use self::error::Error;
 use self::execute::{apply, enable};
 use self::query::Query;
 use self::state::POOL;
-pub use self::state::{HiddenNote, MAX_INPUTS, NOTES, Output, POOLS, Pool, SEALED_BYTES, note_position};
+pub use self::state::{
+    HiddenNote, MAX_INPUTS, NOTES, Output, POOLS, Pool, SEALED_BYTES, note_position,
+};
 use crate::modules::prelude::*;
 use crate::payments::once;
 
@@ -41,9 +43,14 @@ impl Module for Shielded {
         match act {
             Act::Enable { asset, auditor } => enable(context, asset, auditor),
             Act::Move(action) => {
-                let payee = payee(&context.sender, action.outputs.first().map(|output| output.owner));
+                let payee = payee(
+                    &context.sender,
+                    action.outputs.first().map(|output| output.owner),
+                );
                 let content = public_part(action.asset, payee, (action.shield, action.unshield));
-                once(context, &action.reference, &content, |context| apply(context, &action))
+                once(context, &action.reference, &content, |context| {
+                    apply(context, &action)
+                })
             }
         }
     }
@@ -58,9 +65,13 @@ impl Module for Shielded {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = NOTES.position_of(key) else { return Ok(Vec::new()) };
+        let Some(at) = NOTES.position_of(key) else {
+            return Ok(Vec::new());
+        };
         Ok(vec![
-            state.get(&NOTES, &at)?.map_or(Audience::Everyone, |note| Audience::Account(note.output.owner)),
+            state.get(&NOTES, &at)?.map_or(Audience::Everyone, |note| {
+                Audience::Account(note.output.owner)
+            }),
         ])
     }
 }

@@ -7,13 +7,34 @@ use crate::{issuers, payments};
 fn only_the_council_spends_the_treasury_and_replaces_the_committee() {
     let mut chain = Chain::listed(&[ALICE]);
     chain.ok(ALICE, give(treasury(), POINT, 50));
-    let spend = Equity::Spend { asset: POINT, to: account(BOB), units: 30 };
-    let replace = Equity::SetCommittee(Committee { keys: vec![public(18)], threshold: 1 });
+    let spend = Equity::Spend {
+        asset: POINT,
+        to: account(BOB),
+        units: 30,
+    };
+    let replace = Equity::SetCommittee(Committee {
+        keys: vec![public(18)],
+        threshold: 1,
+    });
     for act in [spend, replace] {
-        assert_eq!([ALICE, COUNCIL].map(|who| chain.code(who, act.body())), [24, 0]);
+        assert_eq!(
+            [ALICE, COUNCIL].map(|who| chain.code(who, act.body())),
+            [24, 0]
+        );
     }
-    assert_eq!((chain.has(BOB, POINT), chain.held(&treasury(), POINT)), (FUNDS + 30, 20));
-    assert_eq!(Reader(&chain.state).account(&foundation()).unwrap().unwrap().keys().0, [public(18)]);
+    assert_eq!(
+        (chain.has(BOB, POINT), chain.held(&treasury(), POINT)),
+        (FUNDS + 30, 20)
+    );
+    assert_eq!(
+        Reader(&chain.state)
+            .account(&foundation())
+            .unwrap()
+            .unwrap()
+            .keys()
+            .0,
+        [public(18)]
+    );
 }
 
 #[test]
@@ -29,13 +50,34 @@ fn a_merchants_follower_replaces_its_earlier_one() {
 #[test]
 fn an_issuer_names_its_asset_once_and_issues_once_per_reference() {
     let mut chain = Chain::unlisted();
-    chain.ok(0, Act::Create { name: "plain".into(), decimals: 0 }.body());
+    chain.ok(
+        0,
+        Act::Create {
+            name: "plain".into(),
+            decimals: 0,
+        }
+        .body(),
+    );
     let asset = AssetId(WMALL.0 + 1);
-    let name = |symbol: &str| issuers::Act::SetSymbol { asset, symbol: symbol.into() }.body();
+    let name = |symbol: &str| {
+        issuers::Act::SetSymbol {
+            asset,
+            symbol: symbol.into(),
+        }
+        .body()
+    };
     chain.ok(0, name("PTS"));
     assert_eq!(chain.code(0, name("OTHER")), 601);
-    let note = payments::Note { memo: "茶".into(), reference: "gift".into() };
-    let issue = payments::Act::Issue { asset: POINTS, to: account(BOB), units: 5, note };
+    let note = payments::Note {
+        memo: "茶".into(),
+        reference: "gift".into(),
+    };
+    let issue = payments::Act::Issue {
+        asset: POINTS,
+        to: account(BOB),
+        units: 5,
+        note,
+    };
     (0..2).for_each(|_| chain.ok(0, issue.body()));
     assert_eq!(chain.has(BOB, POINTS), 1005);
 }
@@ -45,5 +87,8 @@ fn the_council_schedules_the_next_protocol_before_the_handover() {
     let mut chain = Chain::unlisted();
     let (current, _) = Reader(&chain.state).protocol().unwrap();
     chain.ok(COUNCIL, chain.upgrade(current + 1, &SEATS).body());
-    assert_eq!(Reader(&chain.state).protocol(), Ok((current, Some(current + 1))));
+    assert_eq!(
+        Reader(&chain.state).protocol(),
+        Ok((current, Some(current + 1)))
+    );
 }

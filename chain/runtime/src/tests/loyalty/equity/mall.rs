@@ -7,8 +7,8 @@ mod storefront;
 
 use super::*;
 use crate::mall::{
-    self, Act as Mall, Details, Listing, OrderState, Purchase, Query, Step, Stock, StockChange, Target,
-    Units, Variant, WholeOrder,
+    self, Act as Mall, Details, Listing, OrderState, Purchase, Query, Step, Stock, StockChange,
+    Target, Units, Variant, WholeOrder,
 };
 
 const STAKE: u64 = 10_000_000;
@@ -19,8 +19,13 @@ const EARN: u64 = 30;
 
 pub(super) fn open_shop() -> Body {
     let address_bucket = "addresses".into();
-    Mall::Open(mall::Terms { address_key: [9; 32], address_bucket, referral_bps: REFERRAL_BPS, earn: EARN })
-        .body()
+    Mall::Open(mall::Terms {
+        address_key: [9; 32],
+        address_bucket,
+        referral_bps: REFERRAL_BPS,
+        earn: EARN,
+    })
+    .body()
 }
 
 /// Returns a product whose only variant has its code as the SKU.
@@ -41,15 +46,28 @@ pub(super) fn product(code: &str, price: u64, stock: u32) -> Listing {
         limit: None,
         stock: Some(stock),
     };
-    Listing { details, variants: vec![variant] }
+    Listing {
+        details,
+        variants: vec![variant],
+    }
 }
 
 pub(super) fn list(merchant: u8, products: Vec<Listing>) -> Body {
-    Mall::List { merchant: account(merchant), products }.body()
+    Mall::List {
+        merchant: account(merchant),
+        products,
+    }
+    .body()
 }
 
 fn units(lines: &[(&str, u32)]) -> Vec<Units> {
-    lines.iter().map(|(sku, quantity)| Units { sku: sku.to_string(), quantity: *quantity }).collect()
+    lines
+        .iter()
+        .map(|(sku, quantity)| Units {
+            sku: sku.to_string(),
+            quantity: *quantity,
+        })
+        .collect()
 }
 
 pub(super) fn purchase(lines: &[(&str, u32)]) -> Purchase {
@@ -74,31 +92,56 @@ pub(super) fn step(order: u64, step: Step) -> Body {
 }
 
 pub(super) fn hire(who: u8, right: Right, daily_limit: u64) -> Body {
-    crate::members::Act::Delegate { account: account(who), right, daily_limit }.body()
+    crate::members::Act::Delegate {
+        account: account(who),
+        right,
+        daily_limit,
+    }
+    .body()
 }
 
 pub(super) fn ship() -> Step {
-    Step::Ship { tracking: "parcel 1".into() }
+    Step::Ship {
+        tracking: "parcel 1".into(),
+    }
 }
 
 pub(super) fn send_back(lines: &[(&str, u32)]) -> Step {
-    Step::Return { lines: units(lines), reason: String::new() }
+    Step::Return {
+        lines: units(lines),
+        reason: String::new(),
+    }
 }
 
 pub(super) fn object() -> Step {
-    Step::Dispute { reason: "broken".into() }
+    Step::Dispute {
+        reason: "broken".into(),
+    }
 }
 
 fn ruling(refund: u64, penalty: u64) -> Step {
-    Step::Rule { refund, penalty, reason: "seen".into() }
+    Step::Rule {
+        refund,
+        penalty,
+        reason: "seen".into(),
+    }
 }
 
 fn rate(sku: &str, stars: u8) -> Step {
-    Step::Rate { sku: sku.into(), stars }
+    Step::Rate {
+        sku: sku.into(),
+        stars,
+    }
 }
 
 fn bid(merchant: u8, target: &Target, product: &str, units: u64) -> Body {
-    Mall::Bid { merchant: account(merchant), target: target.clone(), product: product.into(), units }.body()
+    Mall::Bid {
+        merchant: account(merchant),
+        target: target.clone(),
+        product: product.into(),
+        units,
+    }
+    .body()
 }
 
 impl Chain {
@@ -106,11 +149,20 @@ impl Chain {
     pub(super) fn with_shops() -> Self {
         let mut chain = Self::listed(&[TEA, NOODLE]);
         for merchant in [TEA, NOODLE] {
-            chain.ok(GATEWAY, attest(merchant, STAKE, &format!("stake {merchant}")));
+            chain.ok(
+                GATEWAY,
+                attest(merchant, STAKE, &format!("stake {merchant}")),
+            );
             chain.ok(merchant, open_shop());
         }
         chain.ok(TEA, hire(FINANCE, Right::Finance, u64::MAX));
-        chain.ok(TEA, list(TEA, vec![product("mug", 10_000, 10), product("pot", 25_050, 10)]));
+        chain.ok(
+            TEA,
+            list(
+                TEA,
+                vec![product("mug", 10_000, 10), product("pot", 25_050, 10)],
+            ),
+        );
         chain
     }
 
@@ -123,7 +175,11 @@ impl Chain {
     }
 
     pub(super) fn stock(&self, sku: &str) -> Stock {
-        let all: Vec<mall::Offer> = self.mall(Query::Catalogue { merchant: account(TEA), from: 0, at_ms: 0 });
+        let all: Vec<mall::Offer> = self.mall(Query::Catalogue {
+            merchant: account(TEA),
+            from: 0,
+            at_ms: 0,
+        });
         all.into_iter()
             .flat_map(|offer| offer.variants)
             .find(|variant| variant.sku == sku)
@@ -138,14 +194,19 @@ impl Chain {
 
     /// Has `TEA` accept and ship an order.
     pub(super) fn fulfil(&mut self, id: u64) {
-        [Step::Accept, ship()].into_iter().for_each(|next| self.ok(TEA, step(id, next)));
+        [Step::Accept, ship()]
+            .into_iter()
+            .for_each(|next| self.ok(TEA, step(id, next)));
     }
 
     /// Places an order at `TEA`, and takes it to its closing. Returns its number.
     pub(super) fn buy_and_close(&mut self, buyer: u8, lines: &[(&str, u32)]) -> u64 {
         self.ok(buyer, order(purchase(lines)));
-        let id =
-            self.mall::<Vec<mall::Order>>(Query::Purchases { buyer: account(buyer), before: None })[0].id;
+        let id = self.mall::<Vec<mall::Order>>(Query::Purchases {
+            buyer: account(buyer),
+            before: None,
+        })[0]
+            .id;
         self.fulfil(id);
         self.ok(buyer, step(id, Step::Close));
         id
@@ -153,9 +214,21 @@ impl Chain {
 
     /// Gives `count` new accounts some POINT each, and returns them.
     fn new_buyers(&mut self, count: u8) -> std::ops::Range<u8> {
-        let outputs = (100..100 + count).map(|who| (account(who), 100_000)).collect();
-        self.ok(GATEWAY, attest(GATEWAY, 100_000 * u64::from(count), "buyers"));
-        self.ok(GATEWAY, Act::Transfer { asset: POINT, outputs }.body());
+        let outputs = (100..100 + count)
+            .map(|who| (account(who), 100_000))
+            .collect();
+        self.ok(
+            GATEWAY,
+            attest(GATEWAY, 100_000 * u64::from(count), "buyers"),
+        );
+        self.ok(
+            GATEWAY,
+            Act::Transfer {
+                asset: POINT,
+                outputs,
+            }
+            .body(),
+        );
         100..100 + count
     }
 }

@@ -81,7 +81,13 @@ fn with_commission(value: i128, bps: i128) -> i128 {
 fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
     let merit = |price: i128| {
         let side = |is_bid| {
-            let accepts = |order: &&Order| if is_bid { order.price >= price } else { order.price <= price };
+            let accepts = |order: &&Order| {
+                if is_bid {
+                    order.price >= price
+                } else {
+                    order.price <= price
+                }
+            };
             orders
                 .iter()
                 .filter(|order| order.is_bid == is_bid)
@@ -89,24 +95,46 @@ fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
                 .map(|order| order.units)
                 .sum::<i128>()
         };
-        (side(true).min(side(false)), Reverse((side(true) - side(false)).abs()))
+        (
+            side(true).min(side(false)),
+            Reverse((side(true) - side(false)).abs()),
+        )
     };
-    let best = orders.iter().map(|order| merit(order.price)).max().filter(|best| best.0 > 0)?;
-    let prices =
-        BTreeSet::from_iter(orders.iter().map(|order| order.price).filter(|price| merit(*price) == best));
+    let best = orders
+        .iter()
+        .map(|order| merit(order.price))
+        .max()
+        .filter(|best| best.0 > 0)?;
+    let prices = BTreeSet::from_iter(
+        orders
+            .iter()
+            .map(|order| order.price)
+            .filter(|price| merit(*price) == best),
+    );
     let fill = |(index, own): (usize, &Order)| {
-        let side = orders.iter().enumerate().filter(|(_, other)| other.is_bid == own.is_bid);
-        let better = side
-            .clone()
-            .filter(|(_, other)| other.price != own.price && (other.price > own.price) == own.is_bid);
+        let side = orders
+            .iter()
+            .enumerate()
+            .filter(|(_, other)| other.is_bid == own.is_bid);
+        let better = side.clone().filter(|(_, other)| {
+            other.price != own.price && (other.price > own.price) == own.is_bid
+        });
         let level = Vec::from_iter(side.filter(|(_, other)| other.price == own.price));
         let offered: i128 = level.iter().map(|(_, other)| other.units).sum();
-        let traded = (best.0 - better.map(|(_, other)| other.units).sum::<i128>()).clamp(0, offered);
-        let left = traded - level.iter().map(|(_, other)| traded * other.units / offered).sum::<i128>();
+        let traded =
+            (best.0 - better.map(|(_, other)| other.units).sum::<i128>()).clamp(0, offered);
+        let left = traded
+            - level
+                .iter()
+                .map(|(_, other)| traded * other.units / offered)
+                .sum::<i128>();
         traded * own.units / offered
             + i128::from((level.iter().filter(|(at, _)| *at < index).count() as i128) < left)
     };
-    Some(((prices.first()? + prices.last()?) / 2, orders.iter().enumerate().map(fill).collect()))
+    Some((
+        (prices.first()? + prices.last()?) / 2,
+        orders.iter().enumerate().map(fill).collect(),
+    ))
 }
 
 impl Model {
@@ -121,11 +149,14 @@ impl Model {
     }
 
     fn pay(&mut self, (from, to): (u8, u8), asset: AssetId, units: i128) -> Option<()> {
-        self.add(from, asset, -units).and(self.add(to, asset, units))
+        self.add(from, asset, -units)
+            .and(self.add(to, asset, units))
     }
 
     fn weight(&self, who: u8) -> i128 {
-        self.locks.get(&who).map_or(0, |lock| (lock.0 / WHOLE).isqrt())
+        self.locks
+            .get(&who)
+            .map_or(0, |lock| (lock.0 / WHOLE).isqrt())
     }
 
     fn recent(&self) -> impl Iterator<Item = i128> {
@@ -133,15 +164,24 @@ impl Model {
     }
 
     fn call_auction(&mut self) {
-        if !self.queue.iter().any(|(at, due)| matches!(due, Due::Auction) && *at > self.now) {
-            self.queue.push(((self.now + 1).next_multiple_of(MINUTE), Due::Auction));
+        if !self
+            .queue
+            .iter()
+            .any(|(at, due)| matches!(due, Due::Auction) && *at > self.now)
+        {
+            self.queue
+                .push(((self.now + 1).next_multiple_of(MINUTE), Due::Auction));
         }
     }
 
     fn close_orders(&mut self, is_over: impl Fn(usize, &Order) -> bool) {
         for (index, order) in std::mem::take(&mut self.orders).into_iter().enumerate() {
             if is_over(index, &order) {
-                self.add(order.who, if order.is_bid { POINT } else { WMALL }, order.held);
+                self.add(
+                    order.who,
+                    if order.is_bid { POINT } else { WMALL },
+                    order.held,
+                );
             } else {
                 self.orders.push(order);
             }
@@ -151,7 +191,11 @@ impl Model {
     fn auction(&mut self) -> Option<()> {
         let mut all = self.orders.clone();
         let held = self.has(BUYBACK, POINT);
-        let price = self.recent().min().map(|lowest| lowest * 102 / 100).filter(|_| held > 0);
+        let price = self
+            .recent()
+            .min()
+            .map(|lowest| lowest * 102 / 100)
+            .filter(|_| held > 0);
         all.extend(price.map(|price| Order {
             who: BUYBACK,
             is_bid: true,
@@ -163,7 +207,11 @@ impl Model {
         }));
         let (price, fills) = clear(&all)?;
         for (order, units) in all.iter_mut().zip(fills).filter(|(_, units)| *units > 0) {
-            let value = if order.is_bid { cost(units, price) } else { units * price / SCALE };
+            let value = if order.is_bid {
+                cost(units, price)
+            } else {
+                units * price / SCALE
+            };
             let commission = value * order.bps / 10_000;
             self.add(BROKER, POINT, commission);
             self.add(INCOME, POINT, if order.is_bid { value } else { -value });
@@ -175,8 +223,9 @@ impl Model {
                 self.add(order.who, WMALL, units);
                 order.held -= value + commission;
                 if with_commission(cost(order.units, order.price), order.bps) > order.held {
-                    order.units =
-                        order.units.min(order.held * 10_000 / (10_000 + order.bps) * SCALE / order.price);
+                    order.units = order
+                        .units
+                        .min(order.held * 10_000 / (10_000 + order.bps) * SCALE / order.price);
                 }
             } else {
                 self.add(order.who, POINT, value - commission);
@@ -210,13 +259,29 @@ impl Model {
                 self.queue.push((now + 180 * DAY, Due::Election));
             }
             Due::Tally(index) => {
-                let Ballot { proposer, units, quorum, until, votes } = self.ballots[index].clone();
-                let sum =
-                    |choice| votes.values().filter(|vote| vote.0 == choice).map(|vote| vote.1).sum::<i128>();
+                let Ballot {
+                    proposer,
+                    units,
+                    quorum,
+                    until,
+                    votes,
+                } = self.ballots[index].clone();
+                let sum = |choice| {
+                    votes
+                        .values()
+                        .filter(|vote| vote.0 == choice)
+                        .map(|vote| vote.1)
+                        .sum::<i128>()
+                };
                 let has_quorum = sum(true) + sum(false) >= quorum;
-                self.add(if has_quorum { proposer } else { TREASURY }, WMALL, 1000 * WHOLE);
+                self.add(
+                    if has_quorum { proposer } else { TREASURY },
+                    WMALL,
+                    1000 * WHOLE,
+                );
                 self.queue.extend(
-                    (has_quorum && sum(true) > sum(false)).then_some((until + 2 * DAY, Due::Spend(units))),
+                    (has_quorum && sum(true) > sum(false))
+                        .then_some((until + 2 * DAY, Due::Spend(units))),
                 );
             }
             Due::Spend(units) if self.has(TREASURY, POINT) >= units => {
@@ -227,7 +292,8 @@ impl Model {
     }
 
     fn advance(&mut self, now: u64) {
-        let earning = |who: u8| self.has(who, WMALL) + self.locks.get(&who).map_or(0, |lock| lock.0 + lock.1);
+        let earning =
+            |who: u8| self.has(who, WMALL) + self.locks.get(&who).map_or(0, |lock| lock.0 + lock.1);
         let shares = TRADERS.map(earning);
         let (pending, until) = self.pending;
         let total = (shares.iter().sum::<i128>() + self.has(VESTED, WMALL)) as f64;
@@ -240,21 +306,35 @@ impl Model {
             *self.accrued.entry(who).or_default() += released * units as f64 / total;
         }
         (self.now, self.pending.0) = (now, pending - released);
-        let vested =
-            Allocation::ALL[..7].iter().map(|allocation| i128::from(allocation.due(self.listed, now)));
-        self.balances.insert((VESTED, WMALL), vested.sum::<i128>() - 10_000_000 * WHOLE);
+        let vested = Allocation::ALL[..7]
+            .iter()
+            .map(|allocation| i128::from(allocation.due(self.listed, now)));
+        self.balances
+            .insert((VESTED, WMALL), vested.sum::<i128>() - 10_000_000 * WHOLE);
         self.close_orders(|_, order| order.until <= now);
-        for (who, lock) in self.locks.clone().into_iter().filter(|(_, lock)| lock.2 <= now) {
+        for (who, lock) in self
+            .locks
+            .clone()
+            .into_iter()
+            .filter(|(_, lock)| lock.2 <= now)
+        {
             self.add(who, WMALL, lock.1);
             self.locks.insert(who, (lock.0, 0, 0));
         }
         self.queue.sort_by_key(|(at, _)| *at);
         let count = self.queue.partition_point(|(at, _)| *at <= now);
-        Vec::from_iter(self.queue.drain(..count)).into_iter().for_each(|(_, due)| self.run(due));
+        Vec::from_iter(self.queue.drain(..count))
+            .into_iter()
+            .for_each(|(_, due)| self.run(due));
     }
 
     fn place(&mut self, order: Order) -> Option<()> {
-        let is_allowed = self.orders.iter().filter(|open| open.who == order.who).count() < 16;
+        let is_allowed = self
+            .orders
+            .iter()
+            .filter(|open| open.who == order.who)
+            .count()
+            < 16;
         (is_allowed && order.units * order.price / SCALE >= 10_000).then_some(())?;
         let held = if order.is_bid {
             with_commission(cost(order.units, order.price), order.bps)
@@ -273,9 +353,14 @@ impl Model {
         (*used <= DAILY_LIMIT).then_some(())?;
         let (buyer, seller, value) = match is_bid {
             true => (who, TREASURY, cost(units, self.recent().max()? * 102 / 100)),
-            false => (TREASURY, who, units * (self.recent().min()? * 98 / 100) / SCALE),
+            false => (
+                TREASURY,
+                who,
+                units * (self.recent().min()? * 98 / 100) / SCALE,
+            ),
         };
-        self.pay((buyer, seller), POINT, value).and(self.pay((seller, buyer), WMALL, units))
+        self.pay((buyer, seller), POINT, value)
+            .and(self.pay((seller, buyer), WMALL, units))
     }
 
     fn lock(&mut self, who: u8, units: i128) -> Option<()> {
@@ -283,20 +368,35 @@ impl Model {
         let later = (self.now + 28 * DAY).max(self.votes_until);
         self.locks.insert(
             who,
-            (units, unlocking + (locked - units).max(0), if units < locked { later } else { at }),
+            (
+                units,
+                unlocking + (locked - units).max(0),
+                if units < locked { later } else { at },
+            ),
         );
-        self.add(who, WMALL, (locked - units).min(0)).filter(|()| who <= NOODLE)
+        self.add(who, WMALL, (locked - units).min(0))
+            .filter(|()| who <= NOODLE)
     }
 
     fn propose(&mut self, proposer: u8, units: i128) -> Option<()> {
-        let open =
-            self.ballots.iter().filter(|open| open.proposer == proposer && open.until > self.now).count();
+        let open = self
+            .ballots
+            .iter()
+            .filter(|open| open.proposer == proposer && open.until > self.now)
+            .count();
         let until = self.now + 7 * DAY;
         let quorum = ((self.weight(TEA) + self.weight(NOODLE) + 4) / 5).max(1);
         self.queue.push((until, Due::Tally(self.ballots.len())));
-        self.ballots.push(Ballot { proposer, units, quorum, until, ..Ballot::default() });
+        self.ballots.push(Ballot {
+            proposer,
+            units,
+            quorum,
+            until,
+            ..Ballot::default()
+        });
         self.votes_until = self.votes_until.max(until);
-        self.add(proposer, WMALL, -1000 * WHOLE).filter(|()| proposer <= NOODLE && open < 4)
+        self.add(proposer, WMALL, -1000 * WHOLE)
+            .filter(|()| proposer <= NOODLE && open < 4)
     }
 
     /// Applies a random operation. Returns its signers and body, and whether the chain must accept it.
@@ -311,7 +411,10 @@ impl Model {
                 let price = 99_000_000 + i128::from(random[5] % 5) * 700_001;
                 let bps = u16::from(random[6] % 2) * 37;
                 let valid_for_ms = u64::from(random[7]) * HOUR + 1;
-                let commission = Commission { broker: account(BROKER), bps };
+                let commission = Commission {
+                    broker: account(BROKER),
+                    bps,
+                };
                 let terms = Terms {
                     asset: WMALL,
                     side,
@@ -328,65 +431,144 @@ impl Model {
                     held: 0,
                     until: self.now + valid_for_ms,
                 };
-                (Market::Place { terms, valid_for_ms, reference: String::new() }.body(), self.place(order))
+                (
+                    Market::Place {
+                        terms,
+                        valid_for_ms,
+                        reference: String::new(),
+                    }
+                    .body(),
+                    self.place(order),
+                )
             }
             5 => {
                 let last = chain.orders(who).pop();
-                let is_it =
-                    |order: &Order| order.who == who && Some(order.until) == last.map(|last| last.until_ms);
+                let is_it = |order: &Order| {
+                    order.who == who && Some(order.until) == last.map(|last| last.until_ms)
+                };
                 let found = self.orders.iter().position(is_it);
                 self.close_orders(|index, _| Some(index) == found);
-                (Market::Cancel { order: last.map_or(0, |last| last.id) }.body(), found.map(drop))
+                (
+                    Market::Cancel {
+                        order: last.map_or(0, |last| last.id),
+                    }
+                    .body(),
+                    found.map(drop),
+                )
             }
             6 => {
-                let give = Quantity { asset: WMALL, units: amount * 300_000 };
-                let take = Quantity { asset: POINT, units: amount / 99 };
+                let give = Quantity {
+                    asset: WMALL,
+                    units: amount * 300_000,
+                };
+                let take = Quantity {
+                    asset: POINT,
+                    units: amount / 99,
+                };
                 let outcome = self.pay((who, other), WMALL, units * 300_000).and(self.pay(
                     (other, who),
                     POINT,
                     units / 99,
                 ));
-                let body = Market::Swap { with: account(other), give, take, reference: String::new() }.body();
+                let body = Market::Swap {
+                    with: account(other),
+                    give,
+                    take,
+                    reference: String::new(),
+                }
+                .body();
                 return (vec![who, other], body, outcome);
             }
-            7 => (give(income_account(), POINT, amount / 50), self.pay((who, INCOME), POINT, units / 50)),
+            7 => (
+                give(income_account(), POINT, amount / 50),
+                self.pay((who, INCOME), POINT, units / 50),
+            ),
             8 => {
                 let limit = if is_bid { u64::MAX } else { 0 };
-                let body =
-                    Market::TradeWithTreasury { side, units: amount, limit, reference: String::new() }.body();
+                let body = Market::TradeWithTreasury {
+                    side,
+                    units: amount,
+                    limit,
+                    reference: String::new(),
+                }
+                .body();
                 (body, self.trade_with_treasury(who, is_bid, units))
             }
             9 => {
                 // The chain rounds each step down and carries the rest forward, so it may differ by single units.
-                let units = Reader(&chain.state).accrued(&account(who), Time(self.now)).unwrap();
-                assert!((self.accrued[&who] - units as f64).abs() < 3.0, "{units} of {}", self.accrued[&who]);
+                let units = Reader(&chain.state)
+                    .accrued(&account(who), Time(self.now))
+                    .unwrap();
+                assert!(
+                    (self.accrued[&who] - units as f64).abs() < 3.0,
+                    "{units} of {}",
+                    self.accrued[&who]
+                );
                 self.accrued.insert(who, self.accrued[&who] - units as f64);
-                (Equity::Claim.body(), self.add(who, POINT, units.into()).filter(|()| units > 0))
+                (
+                    Equity::Claim.body(),
+                    self.add(who, POINT, units.into()).filter(|()| units > 0),
+                )
             }
-            10 => (Gov::Lock { units: amount * 99_999 }.body(), self.lock(who, units * 99_999)),
+            10 => (
+                Gov::Lock {
+                    units: amount * 99_999,
+                }
+                .body(),
+                self.lock(who, units * 99_999),
+            ),
             11 => {
-                let spend = Equity::Spend { asset: POINT, to: account(BOB), units: amount / 50 }.body();
-                (propose(Electorate::Weight, vec![spend]), self.propose(who, units / 50))
+                let spend = Equity::Spend {
+                    asset: POINT,
+                    to: account(BOB),
+                    units: amount / 50,
+                }
+                .body();
+                (
+                    propose(Electorate::Weight, vec![spend]),
+                    self.propose(who, units / 50),
+                )
             }
             12 => {
                 let weight = self.weight(who);
                 let now = self.now;
                 let id = self.ballots.len();
                 let approves = random[5] > 60;
-                let open = self.ballots.last_mut().filter(|open| now < open.until && weight > 0);
-                (vote(id as u64, approves), open.map(|open| _ = open.votes.insert(who, (approves, weight))))
+                let open = self
+                    .ballots
+                    .last_mut()
+                    .filter(|open| now < open.until && weight > 0);
+                (
+                    vote(id as u64, approves),
+                    open.map(|open| _ = open.votes.insert(who, (approves, weight))),
+                )
             }
             _ => {
                 self.burnt += units;
-                (Act::Burn { asset: WMALL, units: amount }.body(), self.add(who, WMALL, -units))
+                (
+                    Act::Burn {
+                        asset: WMALL,
+                        units: amount,
+                    }
+                    .body(),
+                    self.add(who, WMALL, -units),
+                )
             }
         };
         (vec![who], body, outcome)
     }
 
     fn accounts() -> impl Iterator<Item = (u8, AccountId, AssetId)> {
-        let of_modules = [(INCOME, income_account()), (BUYBACK, pot(15, "buyback")), (TREASURY, treasury())];
-        let all = TRADERS.into_iter().chain([BROKER]).map(|who| (who, account(who))).chain(of_modules);
+        let of_modules = [
+            (INCOME, income_account()),
+            (BUYBACK, pot(15, "buyback")),
+            (TREASURY, treasury()),
+        ];
+        let all = TRADERS
+            .into_iter()
+            .chain([BROKER])
+            .map(|who| (who, account(who)))
+            .chain(of_modules);
         all.flat_map(|(who, id)| [POINT, WMALL].map(|asset| (who, id, asset)))
     }
 }
@@ -398,14 +580,21 @@ fn random_histories_match_the_model() {
     let [subscription_limit, redemption_limit] = [DAILY_LIMIT as u64; 2];
     founded.ok(
         COUNCIL,
-        Market::SetOffer(Offer { subscription_limit, redemption_limit, floor: 100, ceiling: 1 << 40 }).body(),
+        Market::SetOffer(Offer {
+            subscription_limit,
+            redemption_limit,
+            floor: 100,
+            ceiling: 1 << 40,
+        })
+        .body(),
     );
     founded.ok(COUNCIL, Gov::HandOver.body());
     for seed in 0..u64::from(histories() / 25) {
         let mut chain = founded.copy();
         let listed = founded.equity().listed_ms.unwrap();
-        let balances =
-            Model::accounts().map(|(who, id, asset)| ((who, asset), chain.held(&id, asset).into())).collect();
+        let balances = Model::accounts()
+            .map(|(who, id, asset)| ((who, asset), chain.held(&id, asset).into()))
+            .collect();
         let mut model = Model {
             now: chain.time(),
             listed,
@@ -416,8 +605,9 @@ fn random_histories_match_the_model() {
         model.run(Due::Election);
         for step in 0..600u64 {
             let random = *blake3::hash(&encode(&(seed, step))).as_bytes();
-            chain.now +=
-                [MINUTE, MINUTE, HOUR, 7 * HOUR, DAY, 3 * DAY].get(usize::from(random[0] % 20)).unwrap_or(&0);
+            chain.now += [MINUTE, MINUTE, HOUR, 7 * HOUR, DAY, 3 * DAY]
+                .get(usize::from(random[0] % 20))
+                .unwrap_or(&0);
             model.advance(chain.time() + 1);
             chain.wait(1);
             model.advance(chain.time() + 1);
@@ -443,7 +633,15 @@ fn random_histories_match_the_model() {
             assert!(income.claimed <= income.dividends);
         }
         assert_eq!(i128::from(chain.burnt()), model.burnt);
-        assert!(seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN, "{}", AccountId(chain.parent.0));
+        assert!(
+            seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN,
+            "{}",
+            AccountId(chain.parent.0)
+        );
     }
-    assert_eq!(seen.len(), usize::from(KINDS), "only these operations ever succeeded: {seen:?}");
+    assert_eq!(
+        seen.len(),
+        usize::from(KINDS),
+        "only these operations ever succeeded: {seen:?}"
+    );
 }

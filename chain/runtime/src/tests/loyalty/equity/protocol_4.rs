@@ -20,7 +20,12 @@ const DAVE: u8 = 41;
 const NEW_KEY: u8 = 42;
 
 fn redeem(units: u64, reference: &str) -> Body {
-    Points::Redeem { merchant: account(TEA), units, reference: reference.into() }.body()
+    Points::Redeem {
+        merchant: account(TEA),
+        units,
+        reference: reference.into(),
+    }
+    .body()
 }
 
 impl Chain {
@@ -34,7 +39,14 @@ impl Chain {
 
     fn with(mut self, parameter: &str, value: u64) -> Self {
         self.ok(COUNCIL, set(parameter, value));
-        self.ok(COUNCIL, Decision::Membership { keys: SEATS.map(public).into(), joining: Vec::new() }.body());
+        self.ok(
+            COUNCIL,
+            Decision::Membership {
+                keys: SEATS.map(public).into(),
+                joining: Vec::new(),
+            }
+            .body(),
+        );
         self.pass(1);
         self
     }
@@ -42,7 +54,14 @@ impl Chain {
     /// Returns the name of the result, or of the reason for a skip.
     fn outcome(&mut self, who: u8, key: u8, body: Body) -> String {
         let unsigned = self.by(who, body).unsigned;
-        match self.one(signed(unsigned, &if who == COUNCIL { vec![30, 31] } else { vec![key] })) {
+        match self.one(signed(
+            unsigned,
+            &if who == COUNCIL {
+                vec![30, 31]
+            } else {
+                vec![key]
+            },
+        )) {
             Ok((0, _)) => "ok".into(),
             Ok((code, _)) => crate::result_code(code).name.into(),
             Err(why) => format!("{why:?}"),
@@ -56,8 +75,14 @@ impl Chain {
 
     fn reason(&mut self, who: u8, body: Body) -> String {
         let draft = self.by(who, body);
-        let next = (wmall_rbft::Sequence(self.sequence + 1), wmall_rbft::Time(self.time()));
-        wmall_ledger::simulate(&Modules, &self.state, &draft, next).unwrap().reason.unwrap_or_default()
+        let next = (
+            wmall_rbft::Sequence(self.sequence + 1),
+            wmall_rbft::Time(self.time()),
+        );
+        wmall_ledger::simulate(&Modules, &self.state, &draft, next)
+            .unwrap()
+            .reason
+            .unwrap_or_default()
     }
 
     fn allowance(&self, who: u8) -> u64 {

@@ -64,53 +64,91 @@ enum ShownAct {
 fn of_module(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> Option<ShownAct> {
     let (name, action) =
         decode_act(body).filter(|_| has_decisions(body) && *sender == wmall_ledger::council())?;
-    Some(ShownAct::Module { name, action, summary })
+    Some(ShownAct::Module {
+        name,
+        action,
+        summary,
+    })
 }
 
 /// Whether the association has the council's powers. This is false if no validator responds.
 pub(super) async fn is_handed_over(chain: &ChainClient) -> bool {
-    chain.association().await.is_ok_and(|association| association.since_ms.is_some())
+    chain
+        .association()
+        .await
+        .is_ok_and(|association| association.since_ms.is_some())
 }
 
 /// Prints a decision.
-pub(super) async fn show(context: &Context, chain: &ChainClient, decision: &Transaction) -> Outcome {
-    if decision.unsigned.sender != wmall_ledger::council() || decision.unsigned.fee_payer.is_some() {
+pub(super) async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    decision: &Transaction,
+) -> Outcome {
+    if decision.unsigned.sender != wmall_ledger::council() || decision.unsigned.fee_payer.is_some()
+    {
         return Err(wmall_client::InvalidDraft::NoDecision.into());
     }
     let (examined, needs_proposal) = tokio::join!(examine(chain, decision), is_handed_over(chain));
     let (shown, change) = examined?;
     context.format.print(&shown, |shown| match needs_proposal {
-        true => format!("{change}\n\nthe association decides; pass the file to `wmall gov propose`"),
+        true => {
+            format!("{change}\n\nthe association decides; pass the file to `wmall gov propose`")
+        }
         false => shown.describe(&change),
     })
 }
 
 /// Returns a decision, and in words what it changes in the chain's current state. Offline, the comparison is left out.
-pub(crate) async fn examine(chain: &ChainClient, decision: &Transaction) -> Outcome<(Decision, String)> {
+pub(crate) async fn examine(
+    chain: &ChainClient,
+    decision: &Transaction,
+) -> Outcome<(Decision, String)> {
     let unsigned = &decision.unsigned;
-    let foreign = || Failure::usage("this transaction is not a council decision that this release knows");
-    let (council, seats, current) = tokio::join!(chain.council(), chain.validators(), chain.parameters());
-    let Description { sentence, notes, .. } = description(&unsigned.body, None);
+    let foreign =
+        || Failure::usage("this transaction is not a council decision that this release knows");
+    let (council, seats, current) =
+        tokio::join!(chain.council(), chain.validators(), chain.parameters());
+    let Description {
+        sentence, notes, ..
+    } = description(&unsigned.body, None);
     let lines = |style: &mut Style<'_>| {
-        notes.iter().fold(sentence.render(style), |all, (name, part)| {
-            format!("{all}\n{name:<11}{}", part.render(style))
-        })
+        notes
+            .iter()
+            .fold(sentence.render(style), |all, (name, part)| {
+                format!("{all}\n{name:<11}{}", part.render(style))
+            })
     };
     let summary = Labels::render(chain, lines).await;
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match Act::of(&unsigned.body) {
         None => same_seats(of_module(unsigned, summary.clone()).ok_or_else(foreign)?),
         Some(Act::Membership { keys, joining }) => {
-            let address =
-                |key| joining.iter().find(|ready| ready.key == key).map(|ready| ready.address.clone());
-            let now: Option<Vec<Hex>> =
-                seats.ok().map(|view| view.seats.iter().map(|seat| seat.key).collect());
-            let is_new =
-                |key: &Hex| now.as_ref().map_or_else(|| address(key.0).is_some(), |now| !now.contains(key));
+            let address = |key| {
+                joining
+                    .iter()
+                    .find(|ready| ready.key == key)
+                    .map(|ready| ready.address.clone())
+            };
+            let now: Option<Vec<Hex>> = seats
+                .ok()
+                .map(|view| view.seats.iter().map(|seat| seat.key).collect());
+            let is_new = |key: &Hex| {
+                now.as_ref()
+                    .map_or_else(|| address(key.0).is_some(), |now| !now.contains(key))
+            };
             let added = keys.iter().copied().map(Hex).filter(is_new).collect();
-            let removed = now.map(|now| now.into_iter().filter(|key| !keys.contains(&key.0)).collect());
+            let removed = now.map(|now| {
+                now.into_iter()
+                    .filter(|key| !keys.contains(&key.0))
+                    .collect()
+            });
             (
-                ShownAct::Validators(keys.into_iter().map(|key| (Hex(key), address(key))).collect()),
+                ShownAct::Validators(
+                    keys.into_iter()
+                        .map(|key| (Hex(key), address(key)))
+                        .collect(),
+                ),
                 added,
                 removed,
             )
@@ -118,21 +156,34 @@ pub(crate) async fn examine(chain: &ChainClient, decision: &Transaction) -> Outc
         Some(Act::Parameters(parameters)) => same_seats(ShownAct::Parameters((&parameters).into())),
         Some(Act::Upgrade { protocol, .. }) => same_seats(ShownAct::Upgrade(protocol)),
         Some(Act::ModuleParameters(changes)) => {
-            let next = current.as_ref().ok().and_then(|current| Parameters::from(current).with_all(&changes));
-            same_seats(
-                next.map_or(ShownAct::ModuleParameters(changes), |next| ShownAct::Parameters((&next).into())),
-            )
+            let next = current
+                .as_ref()
+                .ok()
+                .and_then(|current| Parameters::from(current).with_all(&changes));
+            same_seats(next.map_or(ShownAct::ModuleParameters(changes), |next| {
+                ShownAct::Parameters((&next).into())
+            }))
         }
-        Some(Act::Permit { account, permitted }) => same_seats(ShownAct::Permit { account, permitted }),
-        Some(Act::SpendFees { asset, to, units }) => same_seats(ShownAct::SpendFees { asset, to, units }),
+        Some(Act::Permit { account, permitted }) => {
+            same_seats(ShownAct::Permit { account, permitted })
+        }
+        Some(Act::SpendFees { asset, to, units }) => {
+            same_seats(ShownAct::SpendFees { asset, to, units })
+        }
     };
     let shown = Decision {
         id: unsigned.id().into(),
         valid_until_ms: unsigned.valid_until_ms,
         lane: unsigned.lane,
         needed: unsigned.signatures,
-        signed_by: decision.signatures.iter().map(|signed| Hex(signed.key)).collect(),
-        council: council.ok().map(|(keys, _)| keys.into_iter().map(Hex).collect()),
+        signed_by: decision
+            .signatures
+            .iter()
+            .map(|signed| Hex(signed.key))
+            .collect(),
+        council: council
+            .ok()
+            .map(|(keys, _)| keys.into_iter().map(Hex).collect()),
         added,
         removed,
         act,
@@ -143,10 +194,17 @@ pub(crate) async fn examine(chain: &ChainClient, decision: &Transaction) -> Outc
 
 impl Decision {
     fn change(&self, current: Option<&ParametersView>, summary: String) -> String {
-        let meaning =
-            |name: &str| Modules.parameters().iter().find(|one| one.name == name).map_or("", |one| one.about);
+        let meaning = |name: &str| {
+            Modules
+                .parameters()
+                .iter()
+                .find(|one| one.name == name)
+                .map_or("", |one| one.about)
+        };
         match &self.act {
-            ShownAct::Module { .. } | ShownAct::Permit { .. } | ShownAct::SpendFees { .. } => summary,
+            ShownAct::Module { .. } | ShownAct::Permit { .. } | ShownAct::SpendFees { .. } => {
+                summary
+            }
             ShownAct::Validators(seats) => self.describe_validators(seats),
             ShownAct::Parameters(next) => describe_parameters(current, next),
             ShownAct::Upgrade(_) => {
@@ -155,7 +213,11 @@ impl Decision {
             ShownAct::ModuleParameters(changes) => table(
                 &["parameter", "value", "meaning"],
                 changes.iter().map(|(name, value)| {
-                    vec![name.escape_debug().to_string(), value.to_string(), meaning(name).into()]
+                    vec![
+                        name.escape_debug().to_string(),
+                        value.to_string(),
+                        meaning(name).into(),
+                    ]
                 }),
             ),
         }
@@ -165,7 +227,10 @@ impl Decision {
         // A summary may leave fields out.
         let change = match &self.act {
             ShownAct::Module { name, action, .. } => {
-                format!("{change}\nin full: {name} {}", printable(&action.to_string()))
+                format!(
+                    "{change}\nin full: {name} {}",
+                    printable(&action.to_string())
+                )
             }
             _ => change.into(),
         };
@@ -189,38 +254,68 @@ impl Decision {
 
     fn describe_validators(&self, seats: &[(Hex, Option<String>)]) -> String {
         let kept = seats.iter().map(|(key, address)| {
-            let change = if self.added.contains(key) { "added" } else { "stays" };
-            vec![show_key(&key.0), change.into(), address.clone().unwrap_or_default()]
+            let change = if self.added.contains(key) {
+                "added"
+            } else {
+                "stays"
+            };
+            vec![
+                show_key(&key.0),
+                change.into(),
+                address.clone().unwrap_or_default(),
+            ]
         });
-        let removed =
-            self.removed.iter().flatten().map(|key| vec![show_key(&key.0), "removed".into(), String::new()]);
-        let offline =
-            "\nno validator responds, so removals are not shown: every validator not listed is removed";
+        let removed = self
+            .removed
+            .iter()
+            .flatten()
+            .map(|key| vec![show_key(&key.0), "removed".into(), String::new()]);
+        let offline = "\nno validator responds, so removals are not shown: every validator not listed is removed";
         table(&["validator", "change", "address"], kept.chain(removed))
             + if self.removed.is_none() { offline } else { "" }
     }
 
     fn describe_signers(&self) -> String {
         let members = self.council.iter().flatten();
-        let is_outsider = |key| self.council.as_ref().is_some_and(|council| !council.contains(key));
-        let signed = self
-            .signed_by
-            .iter()
-            .map(|key| (key, if is_outsider(key) { "yes, but not a member" } else { "yes" }));
-        let unsigned = members.filter(|key| !self.signed_by.contains(key)).map(|key| (key, "no"));
+        let is_outsider = |key| {
+            self.council
+                .as_ref()
+                .is_some_and(|council| !council.contains(key))
+        };
+        let signed = self.signed_by.iter().map(|key| {
+            (
+                key,
+                if is_outsider(key) {
+                    "yes, but not a member"
+                } else {
+                    "yes"
+                },
+            )
+        });
+        let unsigned = members
+            .filter(|key| !self.signed_by.contains(key))
+            .map(|key| (key, "no"));
         table(
             &["council key", "signed"],
-            signed.chain(unsigned).map(|(key, state)| vec![show_key(&key.0), state.into()]),
+            signed
+                .chain(unsigned)
+                .map(|(key, state)| vec![show_key(&key.0), state.into()]),
         )
     }
 }
 
 fn describe_parameters(current: Option<&ParametersView>, next: &ParametersView) -> String {
     let before = current.map(parameter_rows).unwrap_or_default();
-    let rows = parameter_rows(next).into_iter().enumerate().map(|(index, mut row)| {
-        let changed = before.get(index).filter(|old| **old != row).and_then(|old| old.last());
-        row.push(changed.map(|old| format!("was {old}")).unwrap_or_default());
-        row
-    });
+    let rows = parameter_rows(next)
+        .into_iter()
+        .enumerate()
+        .map(|(index, mut row)| {
+            let changed = before
+                .get(index)
+                .filter(|old| **old != row)
+                .and_then(|old| old.last());
+            row.push(changed.map(|old| format!("was {old}")).unwrap_or_default());
+            row
+        });
     table(&["parameter", "value", "change"], rows)
 }

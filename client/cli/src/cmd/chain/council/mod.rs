@@ -130,10 +130,22 @@ pub(crate) enum CouncilCommand {
 /// validator set, so executing one must invalidate the others.
 const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: CouncilCommand) -> Outcome {
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: CouncilCommand,
+) -> Outcome {
     match command {
-        CouncilCommand::Seats { add, remove, force, out } => {
-            let joining = add.iter().map(|file| read_ready(file)).collect::<Result<Vec<_>, _>>()?;
+        CouncilCommand::Seats {
+            add,
+            remove,
+            force,
+            out,
+        } => {
+            let joining = add
+                .iter()
+                .map(|file| read_ready(file))
+                .collect::<Result<Vec<_>, _>>()?;
             let seats = chain.validators().await?.seats;
             let mut keys: Vec<PublicKey> = seats.iter().map(|seat| seat.key.0).collect();
             if let Some(unknown) = remove.iter().find(|key| !keys.contains(&key.0)) {
@@ -145,8 +157,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Council
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
             // While another change is pending, the simulation does not get as far as this check.
-            ValidatorSet::new(Epoch(0), keys.clone())
-                .map_err(|why| invalid_draft(format!("this set of validators is invalid: {why}")))?;
+            ValidatorSet::new(Epoch(0), keys.clone()).map_err(|why| {
+                invalid_draft(format!("this set of validators is invalid: {why}"))
+            })?;
             let body = Act::Membership { keys, joining }.body();
             let decision = draft(chain, body, 0).await?;
             check_membership(chain, &decision.unsigned.body, force).await?;
@@ -174,21 +187,45 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Council
             let decision = draft(chain, upgrade::collect(chain).await?.body(), 0).await?;
             save_draft(context, chain, &decision, &out).await
         }
-        CouncilCommand::Permit { account, revoke, out } => {
-            let act = Act::Permit { account: account.checked(chain).await?, permitted: !revoke };
+        CouncilCommand::Permit {
+            account,
+            revoke,
+            out,
+        } => {
+            let act = Act::Permit {
+                account: account.checked(chain).await?,
+                permitted: !revoke,
+            };
             propose(context, chain, act.body(), &out).await
         }
-        CouncilCommand::Spend { to, amount, asset, out } => {
+        CouncilCommand::Spend {
+            to,
+            amount,
+            asset,
+            out,
+        } => {
             let of_fees = AssetOf::Id(wmall_ledger::AssetId(chain.parameters().await?.fees.asset));
             let (asset, units) = amount.of(chain, &asset.unwrap_or(of_fees)).await?;
-            let act = Act::SpendFees { asset, to: to.checked(chain).await?, units };
+            let act = Act::SpendFees {
+                asset,
+                to: to.checked(chain).await?,
+                units,
+            };
             propose(context, chain, act.body(), &out).await
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
             let key = load(&sign.key)?;
-            let role = if force { SigningAs::LaterCouncil } else { SigningAs::Council };
-            let signed = chain.planner(&key).check_draft(read_decision(&file)?, role).await?.sign(&key)?;
+            let role = if force {
+                SigningAs::LaterCouncil
+            } else {
+                SigningAs::Council
+            };
+            let signed = chain
+                .planner(&key)
+                .check_draft(read_decision(&file)?, role)
+                .await?
+                .sign(&key)?;
             show(context, chain, &signed).await?;
             replace(&file, &encode(&signed))
         }
@@ -196,8 +233,19 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Council
 }
 
 /// Drafts a decision in the next nonce lane, and writes it to `out`.
-pub(crate) async fn propose(context: &Context, chain: &ChainClient, body: Body, out: &Path) -> Outcome {
-    save_draft(context, chain, &draft(chain, body, next_lane(context, chain)?).await?, out).await
+pub(crate) async fn propose(
+    context: &Context,
+    chain: &ChainClient,
+    body: Body,
+    out: &Path,
+) -> Outcome {
+    save_draft(
+        context,
+        chain,
+        &draft(chain, body, next_lane(context, chain)?).await?,
+        out,
+    )
+    .await
 }
 
 /// Rejects a decision or a draft that lacks signatures.
@@ -208,20 +256,32 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Outcome {
         return Ok(());
     }
     let (what, hint) = match transaction.unsigned.sender == wmall_ledger::council() {
-        true => ("decision", "have more council members sign it with `wmall chain council sign`"),
+        true => (
+            "decision",
+            "have more council members sign it with `wmall chain council sign`",
+        ),
         false => ("draft", super::draft::how_to_sign(&transaction.unsigned)),
     };
-    Err(Failure::check("refused", format!("the {what} has {signed} of {needed} signatures")).hint(hint))
+    Err(Failure::check(
+        "refused",
+        format!("the {what} has {signed} of {needed} signatures"),
+    )
+    .hint(hint))
 }
 
 /// Prints how a parameter decision differs from the current parameters. This reveals if it would undo a
 /// decision made since it was drafted.
 pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Outcome {
-    let Some(Act::Parameters(next)) = Act::of(body) else { return Ok(()) };
+    let Some(Act::Parameters(next)) = Act::of(body) else {
+        return Ok(());
+    };
     let before = parameter_rows(&chain.parameters().await?);
     let after = parameter_rows(&(&next).into());
     for (old, new) in before.iter().zip(&after).filter(|(old, new)| old != new) {
-        eprintln!("this decision changes {} from {} to {}", old[0], old[1], new[1]);
+        eprintln!(
+            "this decision changes {} from {} to {}",
+            old[0], old[1], new[1]
+        );
     }
     eprintln!(
         "it sets all parameters from the next epoch on, and replaces any change that is still waiting for that epoch"
@@ -231,13 +291,20 @@ pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Out
 
 /// Rejects a membership change that would leave too few running validators. With `force`, only warns.
 pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bool) -> Outcome {
-    let Some(Act::Membership { keys, .. }) = Act::of(body) else { return Ok(()) };
-    match harm_of_membership(&chain.statuses().await, &chain.validators().await?.seats, &keys) {
+    let Some(Act::Membership { keys, .. }) = Act::of(body) else {
+        return Ok(());
+    };
+    match harm_of_membership(
+        &chain.statuses().await,
+        &chain.validators().await?.seats,
+        &keys,
+    ) {
         Some(harm) if force => eprintln!("warning: {harm}"),
         Some(harm) => {
-            let hint =
-                "start the new validators as followers first (docs/guides/consortium.md), or use --force";
-            return Err(Failure::refused(format!("this change would halt the chain: {harm}")).hint(hint));
+            let hint = "start the new validators as followers first (docs/guides/consortium.md), or use --force";
+            return Err(
+                Failure::refused(format!("this change would halt the chain: {harm}")).hint(hint),
+            );
         }
         None => {}
     }
@@ -254,7 +321,15 @@ pub(crate) async fn ready(
     let epoch = Epoch(chain.validators().await?.epoch);
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
     check_replaceable::<Ready>(out)?;
-    replace(out, &encode(&Ready::sign(&chain.genesis().id(), epoch, address.to_string(), signer)))?;
+    replace(
+        out,
+        &encode(&Ready::sign(
+            &chain.genesis().id(),
+            epoch,
+            address.to_string(),
+            signer,
+        )),
+    )?;
     line(&format!(
         "{}: give this file to the council, which adds the validator with `chain council seats --add`",
         out.display()
@@ -264,7 +339,9 @@ pub(crate) async fn ready(
 /// Returns the lane after the one that this client used last, or a random one if that is not known.
 fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
     let file = context.chain_file(chain, "council-lane")?;
-    let last = std::fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
+    let last = std::fs::read_to_string(&file)
+        .ok()
+        .and_then(|text| text.trim().parse().ok());
     let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
     // The directory of the configuration may be read-only.
     let _ = std::fs::write(&file, format!("{lane}\n"));
@@ -293,7 +370,8 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
         }
         Err(PlanError::Rejected(why)) => {
             return Err(
-                invalid_draft(Labels::render(chain, |style| why.render(style)).await).hint(why.result().hint)
+                invalid_draft(Labels::render(chain, |style| why.render(style)).await)
+                    .hint(why.result().hint),
             );
         }
         // Anyone may draft a decision, but not every token may simulate one.
@@ -308,7 +386,12 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
     Ok(decision)
 }
 
-async fn save_draft(context: &Context, chain: &ChainClient, decision: &Transaction, out: &Path) -> Outcome {
+async fn save_draft(
+    context: &Context,
+    chain: &ChainClient,
+    decision: &Transaction,
+    out: &Path,
+) -> Outcome {
     check_replaceable::<Transaction>(out)?;
     replace(out, &encode(decision))?;
     context.confirm(format!("created {}", out.display()));
@@ -316,12 +399,18 @@ async fn save_draft(context: &Context, chain: &ChainClient, decision: &Transacti
 }
 
 fn read_decision(file: &Path) -> Outcome<Transaction> {
-    decode(&read(file)?).map_err(|e| Failure::usage(format!("{} is not a decision: {}", file.display(), e.0)))
+    decode(&read(file)?)
+        .map_err(|e| Failure::usage(format!("{} is not a decision: {}", file.display(), e.0)))
 }
 
 fn read_ready(file: &Path) -> Outcome<Ready> {
     let hint = "create the statement with `chain ready`";
     decode(&read(file)?).map_err(|e| {
-        Failure::usage(format!("{} is not a readiness statement: {}", file.display(), e.0)).hint(hint)
+        Failure::usage(format!(
+            "{} is not a readiness statement: {}",
+            file.display(),
+            e.0
+        ))
+        .hint(hint)
     })
 }

@@ -23,16 +23,25 @@ fn change(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u6
         _ => number.parse().map_err(|_| malformed())?,
     };
     if name == "checkpoint_interval" {
-        return Err(Failure::usage("checkpoint_interval is fixed by the genesis"));
+        return Err(Failure::usage(
+            "checkpoint_interval is fixed by the genesis",
+        ));
     }
-    *parameters =
-        (&wmall_ledger::Parameters::from(&*parameters).with(name, number).ok_or_else(malformed)?).into();
+    *parameters = (&wmall_ledger::Parameters::from(&*parameters)
+        .with(name, number)
+        .ok_or_else(malformed)?)
+        .into();
     Ok((name.into(), number))
 }
 
 pub(super) fn parameter_rows(parameters: &ParametersView) -> Vec<Vec<String>> {
-    let ParametersView { checkpoint_interval, archive_bound, max_batches, max_batch_bytes, fees } =
-        parameters;
+    let ParametersView {
+        checkpoint_interval,
+        archive_bound,
+        max_batches,
+        max_batch_bytes,
+        fees,
+    } = parameters;
     let rows = [
         ("checkpoint_interval", *checkpoint_interval),
         ("archive_bound", *archive_bound),
@@ -43,7 +52,8 @@ pub(super) fn parameter_rows(parameters: &ParametersView) -> Vec<Vec<String>> {
         ("fees.per_byte", fees.per_byte),
         ("fees.per_leaf", fees.per_leaf),
     ];
-    rows.map(|(name, value)| vec![name.to_string(), value.to_string()]).into()
+    rows.map(|(name, value)| vec![name.to_string(), value.to_string()])
+        .into()
 }
 
 /// The chain's own parameters and those of its modules.
@@ -81,8 +91,10 @@ impl AllParameters {
             of_modules.push((known.name.clone(), value));
         }
         let status = wmall_chain_api::ChainApiClient::status(&chain.any().await?).await;
-        let takes_names =
-            status.ok().and_then(|status| status.protocol).is_some_and(|protocol| protocol.current >= 4);
+        let takes_names = status
+            .ok()
+            .and_then(|status| status.protocol)
+            .is_some_and(|protocol| protocol.current >= 4);
         let act = match of_modules.len() {
             0 if takes_names => Act::ModuleParameters(of_chain),
             0 => Act::Parameters((&all.chain).into()),
@@ -97,12 +109,21 @@ impl AllParameters {
     }
 
     pub(super) fn table(&self) -> String {
-        let of_modules = self.modules.iter().map(|ModuleParameterView { name, value, next, .. }| {
-            vec![
-                name.clone(),
-                next.map_or(value.to_string(), |next| format!("{value}; {next} from the next epoch")),
-            ]
-        });
-        table(&["parameter", "value"], parameter_rows(&self.chain).into_iter().chain(of_modules))
+        let of_modules = self.modules.iter().map(
+            |ModuleParameterView {
+                 name, value, next, ..
+             }| {
+                vec![
+                    name.clone(),
+                    next.map_or(value.to_string(), |next| {
+                        format!("{value}; {next} from the next epoch")
+                    }),
+                ]
+            },
+        );
+        table(
+            &["parameter", "value"],
+            parameter_rows(&self.chain).into_iter().chain(of_modules),
+        )
     }
 }

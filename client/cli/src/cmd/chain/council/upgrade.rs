@@ -11,24 +11,43 @@ use crate::cmd::prelude::*;
 pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
     let seats = chain.validators().await?.seats;
     let id = chain.genesis().id();
-    let statuses: Vec<_> = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()).collect();
-    let versions = || statuses.iter().filter_map(|status| status.protocol.as_ref());
-    let current = versions().map(|versions| versions.current).max().unwrap_or(1);
+    let statuses: Vec<_> = chain
+        .statuses()
+        .await
+        .into_iter()
+        .filter_map(|(_, status)| status.ok())
+        .collect();
+    let versions = || {
+        statuses
+            .iter()
+            .filter_map(|status| status.protocol.as_ref())
+    };
+    let current = versions()
+        .map(|versions| versions.current)
+        .max()
+        .unwrap_or(1);
     if versions().next().is_some() && versions().all(|versions| versions.newest <= current) {
-        let why = format!("the chain runs protocol {current}, and no validator supports a newer one");
-        return Err(
-            Failure::check("invalid_draft", why).hint("install a newer release on all validators first")
-        );
+        let why =
+            format!("the chain runs protocol {current}, and no validator supports a newer one");
+        return Err(Failure::check("invalid_draft", why)
+            .hint("install a newer release on all validators first"));
     }
     let protocol = current.saturating_add(1);
     let mut support = Vec::new();
     let mut lacking = Vec::new();
-    let tolerated = if is_handed_over(chain).await { faulty(seats.len()) } else { 0 };
+    let tolerated = if is_handed_over(chain).await {
+        faulty(seats.len())
+    } else {
+        0
+    };
     for seat in seats {
         let status = statuses.iter().find(|status| status.key == seat.key);
         let announced =
             status.and_then(|status| decode::<Support>(&status.protocol.as_ref()?.support.0).ok());
-        match (announced.filter(|found| found.key == seat.key.0 && found.covers(&id, protocol)), status) {
+        match (
+            announced.filter(|found| found.key == seat.key.0 && found.covers(&id, protocol)),
+            status,
+        ) {
             (Some(announced), _) => support.push(announced),
             (None, Some(status)) => lacking.push(format!("{} runs an older release", status.name)),
             (None, None) => lacking.push(format!("{} does not respond", show_key(&seat.key.0))),
@@ -40,14 +59,23 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
         });
         return Ok(Act::Upgrade { protocol, support });
     }
-    Err(Failure::refused(format!("not every validator supports protocol {protocol}: {}", lacking.join("; ")))
-        .hint("upgrade and start all validators, and list all of them under `[chain] validators`"))
+    Err(Failure::refused(format!(
+        "not every validator supports protocol {protocol}: {}",
+        lacking.join("; ")
+    ))
+    .hint("upgrade and start all validators, and list all of them under `[chain] validators`"))
 }
 
 /// Rejects an upgrade if a validator has been downgraded or stopped since the decision was drafted.
 pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
-    let Some(Act::Upgrade { protocol, .. }) = Act::of(body) else { return Ok(()) };
-    let mut versions = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()?.protocol);
+    let Some(Act::Upgrade { protocol, .. }) = Act::of(body) else {
+        return Ok(());
+    };
+    let mut versions = chain
+        .statuses()
+        .await
+        .into_iter()
+        .filter_map(|(_, status)| status.ok()?.protocol);
     if versions.any(|versions| versions.next.unwrap_or(versions.current) >= protocol) {
         return Ok(());
     }

@@ -21,8 +21,12 @@ const MIN_FREE_BYTES: u64 = 20 << 30;
 const CLOCK_OFF_MS: u64 = 1_000;
 const MIN_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(86_400);
 /// File systems that are not durable or not local, by their `statfs(2)` type.
-const UNSUITABLE_FILE_SYSTEMS: [(u64, &str); 4] =
-    [(0x0102_1994, "tmpfs"), (0x6969, "NFS"), (0x794c_7630, "an overlay file system"), (0xfe53_4d42, "SMB")];
+const UNSUITABLE_FILE_SYSTEMS: [(u64, &str); 4] = [
+    (0x0102_1994, "tmpfs"),
+    (0x6969, "NFS"),
+    (0x794c_7630, "an overlay file system"),
+    (0xfe53_4d42, "SMB"),
+];
 
 /// Facts about a machine.
 pub(super) struct Facts {
@@ -95,16 +99,26 @@ pub(crate) struct Check {
 }
 
 fn check(what: &'static str, verdict: Verdict, found: String, advice: &'static str) -> Check {
-    Check { what, verdict, found, advice: (verdict > Verdict::Fine).then_some(advice) }
+    Check {
+        what,
+        verdict,
+        found,
+        advice: (verdict > Verdict::Fine).then_some(advice),
+    }
 }
 
 const fn poor_if(is_poor: bool) -> Verdict {
-    if is_poor { Verdict::Poor } else { Verdict::Fine }
+    if is_poor {
+        Verdict::Poor
+    } else {
+        Verdict::Fine
+    }
 }
 
 /// Warns about a link that is broken, or clearly worse than the install guide requires.
 pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
-    let is_poor = path.is_none_or(|path| path.recent_round_trip_us > 400_000 || path.loss_ppm > 100_000);
+    let is_poor =
+        path.is_none_or(|path| path.recent_round_trip_us > 400_000 || path.loss_ppm > 100_000);
     let found = path.map_or_else(|| "no connection".into(), |path| path.to_string());
     let advice = match path {
         None => {
@@ -114,7 +128,12 @@ pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
             "a link may have up to 300 ms and 2% loss; check the line and its load; see docs/guides/sites.md"
         }
     };
-    check("link", poor_if(is_poor), format!("{from} to {to}: {found}"), advice)
+    check(
+        "link",
+        poor_if(is_poor),
+        format!("{from} to {to}: {found}"),
+        advice,
+    )
 }
 
 /// Runs every check against the gathered facts.
@@ -134,16 +153,34 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         check(
             "open files",
             poor_if(facts.open_files.is_some_and(|limit| limit < OPEN_FILES)),
-            facts.open_files.map_or_else(|| "no limit".into(), |limit| limit.to_string()),
+            facts
+                .open_files
+                .map_or_else(|| "no limit".into(), |limit| limit.to_string()),
             "set `LimitNOFILE=1048576` in the systemd unit, or run `ulimit -Hn 1048576`",
         ),
     ];
     for (what, granted, advice) in [
-        ("receive buffers", facts.receive_buffer, "sysctl -w net.core.rmem_max=8388608"),
-        ("send buffers", facts.send_buffer, "sysctl -w net.core.wmem_max=8388608"),
+        (
+            "receive buffers",
+            facts.receive_buffer,
+            "sysctl -w net.core.rmem_max=8388608",
+        ),
+        (
+            "send buffers",
+            facts.send_buffer,
+            "sysctl -w net.core.wmem_max=8388608",
+        ),
     ] {
-        let found = granted.map_or_else(|| "unknown".into(), |granted| format!("up to {}", bytes(granted)));
-        checks.push(check(what, poor_if(granted.is_some_and(|g| g < SOCKET_BUFFER)), found, advice));
+        let found = granted.map_or_else(
+            || "unknown".into(),
+            |granted| format!("up to {}", bytes(granted)),
+        );
+        checks.push(check(
+            what,
+            poor_if(granted.is_some_and(|g| g < SOCKET_BUFFER)),
+            found,
+            advice,
+        ));
     }
     let clock = match facts.is_clock_synchronized {
         Some(true) => "is synchronized",
@@ -151,11 +188,22 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         None => "unknown",
     };
     let advice = "timedatectl set-ntp true";
-    checks.push(check("clock", poor_if(facts.is_clock_synchronized == Some(false)), clock.into(), advice));
+    checks.push(check(
+        "clock",
+        poor_if(facts.is_clock_synchronized == Some(false)),
+        clock.into(),
+        advice,
+    ));
     checks.extend(evaluate_disk(&facts.disk));
     checks.extend(facts.ports.iter().map(|(address, is_free)| {
-        let found =
-            format!("{address} is {}", if *is_free { "free" } else { "in use, or not a local address" });
+        let found = format!(
+            "{address} is {}",
+            if *is_free {
+                "free"
+            } else {
+                "in use, or not a local address"
+            }
+        );
         check(
             "port",
             poor_if(!is_free),
@@ -189,11 +237,19 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
 
 fn evaluate_certificate(what: &'static str, left: Duration, advice: &'static str) -> Check {
     let found = format!("valid for {} days", left.as_secs() / 86_400);
-    check(what, poor_if(left < MIN_CERTIFICATE_VALIDITY), found, advice)
+    check(
+        what,
+        poor_if(left < MIN_CERTIFICATE_VALIDITY),
+        found,
+        advice,
+    )
 }
 
 fn evaluate_disk(disk: &Disk) -> [Check; 3] {
-    let unfit = UNSUITABLE_FILE_SYSTEMS.iter().find(|(kind, _)| *kind == disk.kind).map(|(_, name)| *name);
+    let unfit = UNSUITABLE_FILE_SYSTEMS
+        .iter()
+        .find(|(kind, _)| *kind == disk.kind)
+        .map(|(_, name)| *name);
     let file_system = unfit.map_or_else(|| "is suitable".into(), |name| format!("is {name}"));
     let sync = match disk.sync {
         took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
@@ -202,7 +258,11 @@ fn evaluate_disk(disk: &Disk) -> [Check; 3] {
     [
         check(
             "file system",
-            if unfit.is_some() { Verdict::Wrong } else { Verdict::Fine },
+            if unfit.is_some() {
+                Verdict::Wrong
+            } else {
+                Verdict::Fine
+            },
             file_system,
             "put the directory on a local disk with ext4 or XFS",
         ),
@@ -223,15 +283,24 @@ fn evaluate_disk(disk: &Disk) -> [Check; 3] {
 }
 
 fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
-    let ClusterFacts { off_ms, certificate, releases } = match cluster {
+    let ClusterFacts {
+        off_ms,
+        certificate,
+        releases,
+    } = match cluster {
         Ok(facts) => facts,
         Err(why) => {
-            let advice = "run `wmall status`, and check that UDP traffic reaches the metadata nodes";
+            let advice =
+                "run `wmall status`, and check that UDP traffic reaches the metadata nodes";
             return vec![check("cluster", Verdict::Wrong, why.clone(), advice)];
         }
     };
     let own = env!("CARGO_PKG_VERSION");
-    let others: Vec<&str> = releases.iter().map(String::as_str).filter(|version| *version != own).collect();
+    let others: Vec<&str> = releases
+        .iter()
+        .map(String::as_str)
+        .filter(|version| *version != own)
+        .collect();
     vec![
         check("cluster", Verdict::Fine, "answers".into(), ""),
         check(
@@ -269,7 +338,12 @@ mod tests {
             receive_buffer: Some(SOCKET_BUFFER),
             send_buffer: Some(SOCKET_BUFFER),
             is_clock_synchronized: Some(true),
-            disk: Disk { sync: Duration::from_millis(1), free: 1 << 40, size: 2 << 40, kind: 0xef53 },
+            disk: Disk {
+                sync: Duration::from_millis(1),
+                free: 1 << 40,
+                size: 2 << 40,
+                kind: 0xef53,
+            },
             ports: vec![("127.0.0.1:7400".into(), true)],
             certificate: None,
             cluster: Some(Ok(cluster(env!("CARGO_PKG_VERSION")))),
@@ -278,14 +352,20 @@ mod tests {
 
     fn cluster(version: &str) -> ClusterFacts {
         let releases = BTreeSet::from([version.to_string()]);
-        ClusterFacts { off_ms: 3, certificate: Duration::from_secs(86_400 * 20), releases }
+        ClusterFacts {
+            off_ms: 3,
+            certificate: Duration::from_secs(86_400 * 20),
+            releases,
+        }
     }
 
     /// Applies `change` to a healthy machine, and returns the checks that fail with their outcomes.
     fn found(change: impl FnOnce(&mut Facts)) -> Vec<(&'static str, Verdict)> {
         let mut facts = good();
         change(&mut facts);
-        let checks = evaluate(&facts).into_iter().filter(|check| check.verdict > Verdict::Fine);
+        let checks = evaluate(&facts)
+            .into_iter()
+            .filter(|check| check.verdict > Verdict::Fine);
         checks.map(|check| (check.what, check.verdict)).collect()
     }
 
@@ -297,19 +377,52 @@ mod tests {
             found(|f| (f.is_clock_synchronized, f.receive_buffer, f.cluster) = (None, None, None)),
             []
         );
-        assert_eq!(found(|f| f.has_avx2 = false), [("processor", Verdict::Poor)]);
-        assert_eq!(found(|f| f.open_files = Some(1024)), [("open files", Verdict::Poor)]);
-        assert_eq!(found(|f| f.send_buffer = Some(212_992)), [("send buffers", Verdict::Poor)]);
-        assert_eq!(found(|f| f.is_clock_synchronized = Some(false)), [("clock", Verdict::Poor)]);
-        assert_eq!(disk(|d| d.kind = 0x0102_1994), [("file system", Verdict::Wrong)]);
-        assert_eq!(disk(|d| d.sync = Duration::from_millis(30)), [("durable writes", Verdict::Poor)]);
-        assert_eq!(disk(|d| d.sync = Duration::from_nanos(300)), [("durable writes", Verdict::Wrong)]);
+        assert_eq!(
+            found(|f| f.has_avx2 = false),
+            [("processor", Verdict::Poor)]
+        );
+        assert_eq!(
+            found(|f| f.open_files = Some(1024)),
+            [("open files", Verdict::Poor)]
+        );
+        assert_eq!(
+            found(|f| f.send_buffer = Some(212_992)),
+            [("send buffers", Verdict::Poor)]
+        );
+        assert_eq!(
+            found(|f| f.is_clock_synchronized = Some(false)),
+            [("clock", Verdict::Poor)]
+        );
+        assert_eq!(
+            disk(|d| d.kind = 0x0102_1994),
+            [("file system", Verdict::Wrong)]
+        );
+        assert_eq!(
+            disk(|d| d.sync = Duration::from_millis(30)),
+            [("durable writes", Verdict::Poor)]
+        );
+        assert_eq!(
+            disk(|d| d.sync = Duration::from_nanos(300)),
+            [("durable writes", Verdict::Wrong)]
+        );
         assert_eq!(disk(|d| d.free = 0), [("room", Verdict::Poor)]);
         assert_eq!(found(|f| f.ports[0].1 = false), [("port", Verdict::Poor)]);
         let of_node = |certificate| found(|f| f.certificate = Some(certificate));
-        assert_eq!(of_node(Ok(Duration::from_secs(60))), [("node's certificate", Verdict::Poor)]);
-        assert_eq!(of_node(Err("no file".into())), [("node's certificate", Verdict::Wrong)]);
-        assert_eq!(found(|f| f.cluster = Some(Ok(cluster("0.0.1")))), [("version", Verdict::Poor)]);
-        assert_eq!(found(|f| f.cluster = Some(Err("no way".into()))), [("cluster", Verdict::Wrong)]);
+        assert_eq!(
+            of_node(Ok(Duration::from_secs(60))),
+            [("node's certificate", Verdict::Poor)]
+        );
+        assert_eq!(
+            of_node(Err("no file".into())),
+            [("node's certificate", Verdict::Wrong)]
+        );
+        assert_eq!(
+            found(|f| f.cluster = Some(Ok(cluster("0.0.1")))),
+            [("version", Verdict::Poor)]
+        );
+        assert_eq!(
+            found(|f| f.cluster = Some(Err("no way".into()))),
+            [("cluster", Verdict::Wrong)]
+        );
     }
 }

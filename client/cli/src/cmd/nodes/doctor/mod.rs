@@ -42,14 +42,23 @@ pub(crate) struct DoctorArgs {
     pub(crate) node: Option<PathBuf>,
 }
 
-pub(crate) async fn run(context: &Context, folder: &Path, node: Option<&Path>) -> Result<(), Failure> {
+pub(crate) async fn run(
+    context: &Context,
+    folder: &Path,
+    node: Option<&Path>,
+) -> Result<(), Failure> {
     let at = folder.to_path_buf();
     let disk = tokio::task::spawn_blocking(move || measure(&at)).await;
     let disk = disk.map_err(|error| Failure::local("cannot measure the disk", &error))?;
     let path = folder.display();
     let disk = disk.map_err(|error| Failure::local(format!("cannot write to {path}"), &error))?;
-    let sysctl =
-        |name| std::fs::read_to_string(format!("/proc/sys/net/core/{name}")).ok()?.trim().parse().ok();
+    let sysctl = |name| {
+        std::fs::read_to_string(format!("/proc/sys/net/core/{name}"))
+            .ok()?
+            .trim()
+            .parse()
+            .ok()
+    };
     let facts = Facts {
         has_avx2: has_avx2(),
         open_files: getrlimit(Resource::Nofile).maximum,
@@ -63,11 +72,21 @@ pub(crate) async fn run(context: &Context, folder: &Path, node: Option<&Path>) -
     };
     let mut checks = evaluate(&facts);
     let is_connected = matches!(facts.cluster, Some(Ok(_)));
-    checks.extend(links(context, is_connected).await?.iter().map(evaluate_link));
+    checks.extend(
+        links(context, is_connected)
+            .await?
+            .iter()
+            .map(evaluate_link),
+    );
     context.format.print(&checks, |checks| describe(checks))?;
-    let wrong = checks.iter().filter(|check| check.verdict > Verdict::Fine).count();
+    let wrong = checks
+        .iter()
+        .filter(|check| check.verdict > Verdict::Fine)
+        .count();
     match checks.iter().map(|check| check.verdict).max() {
-        Some(worst) if worst > Verdict::Fine => Err(Failure::unhealthy(worst == Verdict::Wrong, wrong)),
+        Some(worst) if worst > Verdict::Fine => {
+            Err(Failure::unhealthy(worst == Verdict::Wrong, wrong))
+        }
         _ => Ok(()),
     }
 }
@@ -78,13 +97,23 @@ async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure>
     if has_store {
         let store = context.connect().await?;
         for (to, path) in store.paths().await {
-            links.push(Link { from: "this machine".into(), to: to.to_string(), path });
+            links.push(Link {
+                from: "this machine".into(),
+                to: to.to_string(),
+                path,
+            });
         }
         let network = store_network(&store, &store.status().await?).await?;
         links.extend(network.between_sites().into_iter().cloned());
         store.close().await;
     }
-    links.extend(chain_network(context).await.between_sites().into_iter().cloned());
+    links.extend(
+        chain_network(context)
+            .await
+            .between_sites()
+            .into_iter()
+            .cloned(),
+    );
     Ok(links)
 }
 
@@ -130,19 +159,32 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
     removed?;
     let (free, size) = (volume::free_bytes(folder)?, volume::size(folder)?);
     let kind = rustix::fs::statfs(folder)?.f_type as u64;
-    Ok(Disk { sync: times[WRITES / 2], free, size, kind })
+    Ok(Disk {
+        sync: times[WRITES / 2],
+        free,
+        size,
+        kind,
+    })
 }
 
 /// Returns each listen address in a node's configuration, and whether it can be bound.
 fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     let text = std::fs::read_to_string(config);
-    let text = text.map_err(|error| Failure::local(format!("cannot read {}", config.display()), &error))?;
-    let config: toml::Table =
-        text.parse().map_err(|error| Failure::local("cannot parse the node's configuration", &error))?;
+    let text =
+        text.map_err(|error| Failure::local(format!("cannot read {}", config.display()), &error))?;
+    let config: toml::Table = text
+        .parse()
+        .map_err(|error| Failure::local("cannot parse the node's configuration", &error))?;
     // Top-level addresses carry QUIC (UDP). Addresses inside sections carry HTTP (TCP).
-    let own = [config.get("listen"), config.get("join_listen")].into_iter().flatten();
-    let own = own.filter_map(toml::Value::as_str).map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));
-    let sections = config.values().filter_map(|section| section.get("listen")?.as_str());
+    let own = [config.get("listen"), config.get("join_listen")]
+        .into_iter()
+        .flatten();
+    let own = own
+        .filter_map(toml::Value::as_str)
+        .map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));
+    let sections = config
+        .values()
+        .filter_map(|section| section.get("listen")?.as_str());
     let served = sections.map(|at| (at.to_string(), TcpListener::bind(at).is_ok()));
     Ok(own.chain(served).collect())
 }
@@ -152,17 +194,26 @@ fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
 fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
     let table: toml::Table = std::fs::read_to_string(config).ok()?.parse().ok()?;
     let is_named = table.contains_key("identity_dir");
-    let named = table.get("identity_dir").and_then(toml::Value::as_str).unwrap_or("identity");
+    let named = table
+        .get("identity_dir")
+        .and_then(toml::Value::as_str)
+        .unwrap_or("identity");
     let folder = config.parent()?.join(named);
     let identity = Identity::load(&folder).map_err(|error| error.to_string());
-    (is_named || folder.exists()).then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
+    (is_named || folder.exists())
+        .then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
 }
 
 /// Returns whether NTP keeps the clock synchronized, or `None` if `timedatectl` cannot tell.
 async fn is_clock_synchronized() -> Option<bool> {
     let mut command = tokio::process::Command::new("timedatectl");
-    command.args(["show", "--property=NTPSynchronized", "--value"]).kill_on_drop(true);
-    let output = tokio::time::timeout(TOOL_TIMEOUT, command.output()).await.ok()?.ok()?;
+    command
+        .args(["show", "--property=NTPSynchronized", "--value"])
+        .kill_on_drop(true);
+    let output = tokio::time::timeout(TOOL_TIMEOUT, command.output())
+        .await
+        .ok()?
+        .ok()?;
     match String::from_utf8_lossy(&output.stdout).trim() {
         "yes" => Some(true),
         "no" => Some(false),
@@ -175,7 +226,12 @@ async fn is_clock_synchronized() -> Option<bool> {
 async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
     let config = match context.client_config() {
         Ok(config) => config,
-        Err(why) => return context.config.is_some().then(|| Err(why.reason().to_string())),
+        Err(why) => {
+            return context
+                .config
+                .is_some()
+                .then(|| Err(why.reason().to_string()));
+        }
     };
     let certificate = match Identity::load(&config.identity_dir) {
         Ok(identity) => identity.peer().remaining(now_ms()),
@@ -188,14 +244,27 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
         let received_ms = now_ms();
         store.close().await;
         let status = status?;
-        let off_ms = sent_ms.saturating_sub(status.now_ms).max(status.now_ms.saturating_sub(received_ms));
+        let off_ms = sent_ms
+            .saturating_sub(status.now_ms)
+            .max(status.now_ms.saturating_sub(received_ms));
         Ok::<_, Failure>((status, off_ms))
     };
     let facts = looked.await.map(|(status, off_ms)| {
-        let members = status.members.iter().filter_map(|member| member.release.as_ref());
-        let releases = status.nodes.iter().filter_map(|node| node.release.as_ref()).chain(members);
+        let members = status
+            .members
+            .iter()
+            .filter_map(|member| member.release.as_ref());
+        let releases = status
+            .nodes
+            .iter()
+            .filter_map(|node| node.release.as_ref())
+            .chain(members);
         let releases = releases.map(|release| release.version.clone()).collect();
-        ClusterFacts { off_ms, certificate, releases }
+        ClusterFacts {
+            off_ms,
+            certificate,
+            releases,
+        }
     });
     Some(facts.map_err(|why| why.reason().to_string()))
 }

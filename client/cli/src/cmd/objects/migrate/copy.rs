@@ -30,7 +30,11 @@ pub(super) async fn copy(
     staging: BucketName,
 ) -> Result<Copied, Failure> {
     let name = ObjectName::new(file.id.to_string()).map_err(Failure::usage)?;
-    let reference = Reference::Object { bucket: staging.clone(), name: name.clone(), modified_ms: 0 };
+    let reference = Reference::Object {
+        bucket: staging.clone(),
+        name: name.clone(),
+        modified_ms: 0,
+    };
     let copied = match new.import(file.id, reference).await {
         Ok(()) => Copied::Present,
         Err(error) if error.code() == ErrorCode::NotFound => {
@@ -39,9 +43,14 @@ pub(super) async fn copy(
         Err(error) => return Err(error.into()),
     };
     if matches!(copied, Copied::New(_) | Copied::Present) {
-        let report = new.verify(&Source::Object(staging, name), false, None).await?;
+        let report = new
+            .verify(&Source::Object(staging, name), false, None)
+            .await?;
         if !report.is_good() {
-            let reason = format!("the copy of {} cannot be read back from the new cluster", file.id);
+            let reason = format!(
+                "the copy of {} cannot be read back from the new cluster",
+                file.id
+            );
             return Err(Failure::check("verify_failed", reason)
                 .hint("check `wmall health`, then run the same command again"));
         }
@@ -59,9 +68,16 @@ async fn transfer(
     // A truncated download looks like a normal end of file, so commit only if the CID matches.
     let same_cid = move |found, _| {
         let other = || {
-            RpcError::new(ErrorCode::Changed, format!("the downloaded bytes have a different CID, {found}"))
+            RpcError::new(
+                ErrorCode::Changed,
+                format!("the downloaded bytes have a different CID, {found}"),
+            )
         };
-        if found == expected { Ok(()) } else { Err(ClientError::from(other())) }
+        if found == expected {
+            Ok(())
+        } else {
+            Err(ClientError::from(other()))
+        }
     };
     let options = PutOptions {
         chunk_size: Some(file.chunk_size),
@@ -71,8 +87,10 @@ async fn transfer(
         ..PutOptions::default()
     };
     let mut child = old.get(file.id)?;
-    let mut bytes =
-        child.stdout.take().ok_or_else(|| Failure::check("internal", "the download has no stdout"))?;
+    let mut bytes = child
+        .stdout
+        .take()
+        .ok_or_else(|| Failure::check("internal", "the download has no stdout"))?;
     // The upload owns the pipe, so that its failure ends the download.
     let upload = async move { new.put(&mut bytes, &options).await };
     let (uploaded, output) = tokio::join!(upload, child.wait_with_output());

@@ -77,26 +77,42 @@ struct Migration {
 pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Failure> {
     let scratch = ScratchFolder::beside(&std::env::temp_dir().join("wmall-migrate"));
     let scratch = scratch.map_err(|e| Failure::local("cannot create a temporary directory", &e))?;
-    let old = OldCluster { binary: args.old_binary.clone(), config: args.old_config.clone() };
+    let old = OldCluster {
+        binary: args.old_binary.clone(),
+        config: args.old_config.clone(),
+    };
     let snapshot = old.snapshot(&scratch.path().join("before")).await?;
-    let mut report = Report::count(&snapshot, now_ms(), args.skip_unreadable.clone()).map_err(unreadable)?;
+    let mut report =
+        Report::count(&snapshot, now_ms(), args.skip_unreadable.clone()).map_err(unreadable)?;
     let migration = Migration::new(old, context.connect().await?, snapshot)?;
-    let Migration { old, new, snapshot, .. } = &migration;
+    let Migration {
+        old, new, snapshot, ..
+    } = &migration;
     migration.check_target(&mut report).await?;
     warn_of_derived_files(snapshot)?;
     if !args.dry_run {
         migration.create_pools_and_buckets().await?;
-        migration.copy_files(context, args.jobs.into(), &mut report).await?;
+        migration
+            .copy_files(context, args.jobs.into(), &mut report)
+            .await?;
         let advice = "stop all writes to the old cluster and run the same command again; files that were already \
              copied are skipped";
-        check_unchanged(snapshot, old.snapshot(&scratch.path().join("copied")).await?, advice)?;
+        check_unchanged(
+            snapshot,
+            old.snapshot(&scratch.path().join("copied")).await?,
+            advice,
+        )?;
         context.confirm("importing objects, removed objects and pins");
         references::import_removed(new, snapshot, now_ms()).await?;
         references::import_objects(new, snapshot, &mut report).await?;
         references::import_pins(new, snapshot, now_ms()).await?;
         let advice = "stop all writes to the old cluster and run the same command again; if anything was removed \
              from it, start over with an empty new cluster, because imports are never undone";
-        check_unchanged(snapshot, old.snapshot(&scratch.path().join("imported")).await?, advice)?;
+        check_unchanged(
+            snapshot,
+            old.snapshot(&scratch.path().join("imported")).await?,
+            advice,
+        )?;
         migration.check_counts(&mut report).await?;
         migration.apply_rules().await?;
         migration.remove_staging().await?;
@@ -108,7 +124,9 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
 
 fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(), Failure> {
     let cutoff_ms = now_ms() + CLOCK_SLACK_MS;
-    if before.digest(cutoff_ms).map_err(unreadable)? == after.digest(cutoff_ms).map_err(unreadable)? {
+    if before.digest(cutoff_ms).map_err(unreadable)?
+        == after.digest(cutoff_ms).map_err(unreadable)?
+    {
         return Ok(());
     }
     Err(Failure::check(
@@ -133,23 +151,51 @@ fn warn_of_derived_files(snapshot: &Snapshot) -> Result<(), Failure> {
 
 impl Migration {
     fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, Failure> {
-        let (pools, buckets) =
-            (snapshot.pools().map_err(unreadable)?, snapshot.buckets().map_err(unreadable)?);
+        let (pools, buckets) = (
+            snapshot.pools().map_err(unreadable)?,
+            snapshot.buckets().map_err(unreadable)?,
+        );
         let mut staging = BTreeMap::new();
         for pool in &pools {
-            let name = BucketName::new(format!("migrate-{}-{}", to_hex(&snapshot.cluster[..8]), pool.id));
+            let name = BucketName::new(format!(
+                "migrate-{}-{}",
+                to_hex(&snapshot.cluster[..8]),
+                pool.id
+            ));
             staging.insert(pool.id, name.map_err(Failure::usage)?);
         }
-        Ok(Self { old: Arc::new(old), new, snapshot, pools, buckets, staging })
+        Ok(Self {
+            old: Arc::new(old),
+            new,
+            snapshot,
+            pools,
+            buckets,
+            staging,
+        })
     }
 
     fn pool_name(&self, id: u16) -> Result<&PoolName, Failure> {
-        let pool = self.pools.iter().find(|pool| pool.id == id).map(|pool| &pool.name);
-        pool.ok_or_else(|| Failure::check("corrupt", format!("the old cluster's snapshot lacks pool {id}")))
+        let pool = self
+            .pools
+            .iter()
+            .find(|pool| pool.id == id)
+            .map(|pool| &pool.name);
+        pool.ok_or_else(|| {
+            Failure::check(
+                "corrupt",
+                format!("the old cluster's snapshot lacks pool {id}"),
+            )
+        })
     }
 
     async fn new_buckets(&self) -> Result<BTreeMap<BucketName, Bucket>, Failure> {
-        Ok(self.new.buckets().await?.into_iter().map(|bucket| (bucket.name.clone(), bucket)).collect())
+        Ok(self
+            .new
+            .buckets()
+            .await?
+            .into_iter()
+            .map(|bucket| (bucket.name.clone(), bucket))
+            .collect())
     }
 
     /// Rejects a new cluster whose feature level is too low, or whose existing buckets or users conflict with
@@ -172,11 +218,9 @@ impl Migration {
             return Err(Failure::check("unsupported", reason).hint("`wmall upgrade finalize`"));
         }
         for old in &self.pools {
-            if let Some(new) = status
-                .pools
-                .iter()
-                .find(|new| new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits))
-            {
+            if let Some(new) = status.pools.iter().find(|new| {
+                new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits)
+            }) {
                 eprintln!(
                     "warning: pool {} already exists in the new cluster and stays {} with {} placement \
                      groups; in the old cluster it is {} with {}",
@@ -189,11 +233,20 @@ impl Migration {
             }
         }
         let existing = self.new_buckets().await?;
-        let is_resumed = self.staging.values().any(|name| existing.contains_key(name));
+        let is_resumed = self
+            .staging
+            .values()
+            .any(|name| existing.contains_key(name));
         for old in &self.buckets {
-            let Some(new) = existing.get(&old.name) else { continue };
+            let Some(new) = existing.get(&old.name) else {
+                continue;
+            };
             let pool = self.pool_name(old.pool)?;
-            if !status.pools.iter().any(|known| known.id == new.pool && known.name == *pool) {
+            if !status
+                .pools
+                .iter()
+                .any(|known| known.id == new.pool && known.name == *pool)
+            {
                 report.conflict(format!(
                     "bucket {} already exists in the new cluster, but not in pool {pool}",
                     old.name
@@ -208,7 +261,8 @@ impl Migration {
                     "bucket {} already exists in the new cluster, with different rules",
                     old.name
                 ))?;
-            } else if new.rules.retention_ms > 0 && new.objects < old.objects && !report.may_skip() {
+            } else if new.rules.retention_ms > 0 && new.objects < old.objects && !report.may_skip()
+            {
                 report.conflict(format!(
                     "bucket {} already has a retention period in the new cluster, so it accepts no imports",
                     old.name
@@ -217,10 +271,9 @@ impl Migration {
         }
         let users = self.new.users().await?;
         for old in self.snapshot.users().map_err(unreadable)? {
-            if users
-                .iter()
-                .any(|new| new.name == old.name && !new.scopes.is_empty() && new.scopes != old.scopes)
-            {
+            if users.iter().any(|new| {
+                new.name == old.name && !new.scopes.is_empty() && new.scopes != old.scopes
+            }) {
                 let name = old.name;
                 report.conflict(format!(
                     "user {name} has different scopes in the new cluster; clear them with `wmall user set \
@@ -233,30 +286,61 @@ impl Migration {
 
     async fn create_pools_and_buckets(&self) -> Result<(), Failure> {
         let existing = self.new.pools().await?;
-        for pool in self.pools.iter().filter(|old| existing.iter().all(|new| new.name != old.name)) {
-            self.new.create_pool(pool.name.clone(), pool.scheme, pool.pg_bits).await.map_err(|error| {
-                let hint =
-                    format!("add data nodes, or create the pool {} yourself with another scheme", pool.name);
-                Failure::from(error).hint(hint)
-            })?;
+        for pool in self
+            .pools
+            .iter()
+            .filter(|old| existing.iter().all(|new| new.name != old.name))
+        {
+            self.new
+                .create_pool(pool.name.clone(), pool.scheme, pool.pg_bits)
+                .await
+                .map_err(|error| {
+                    let hint = format!(
+                        "add data nodes, or create the pool {} yourself with another scheme",
+                        pool.name
+                    );
+                    Failure::from(error).hint(hint)
+                })?;
         }
         let existing = self.new_buckets().await?;
-        let transient = BucketRules { undelete_ms: 0, ..BucketRules::default() };
-        let staging = self.staging.iter().map(|(pool, name)| (name, *pool, transient));
-        let plain = self.buckets.iter().map(|bucket| (&bucket.name, bucket.pool, BucketRules::default()));
-        for (name, pool, rules) in staging.chain(plain).filter(|(name, ..)| !existing.contains_key(*name)) {
-            self.new.create_bucket(name.clone(), Some(self.pool_name(pool)?), rules).await?;
+        let transient = BucketRules {
+            undelete_ms: 0,
+            ..BucketRules::default()
+        };
+        let staging = self
+            .staging
+            .iter()
+            .map(|(pool, name)| (name, *pool, transient));
+        let plain = self
+            .buckets
+            .iter()
+            .map(|bucket| (&bucket.name, bucket.pool, BucketRules::default()));
+        for (name, pool, rules) in staging
+            .chain(plain)
+            .filter(|(name, ..)| !existing.contains_key(*name))
+        {
+            self.new
+                .create_bucket(name.clone(), Some(self.pool_name(pool)?), rules)
+                .await?;
         }
         Ok(())
     }
 
-    async fn copy_files(&self, context: &Context, jobs: usize, report: &mut Report) -> Result<(), Failure> {
+    async fn copy_files(
+        &self,
+        context: &Context,
+        jobs: usize,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
         let shown = Shown::new("migrate", report.bytes, true, context.quiet);
         let (progress, mut done) = (shown.callback(), 0);
         let start = |file: OldFile| {
             let (old, new) = (self.old.clone(), self.new.clone());
-            let buckets: Vec<_> =
-                file.pools.iter().filter_map(|pool| self.staging.get(pool).cloned()).collect();
+            let buckets: Vec<_> = file
+                .pools
+                .iter()
+                .filter_map(|pool| self.staging.get(pool).cloned())
+                .collect();
             async move {
                 let mut outcomes = Vec::new();
                 for staging in buckets {
@@ -279,7 +363,13 @@ impl Migration {
             }
             Ok(())
         };
-        for_each(self.snapshot.files().map_err(unreadable)?, jobs, start, finish).await
+        for_each(
+            self.snapshot.files().map_err(unreadable)?,
+            jobs,
+            start,
+            finish,
+        )
+        .await
     }
 
     /// Compares each bucket's object count with the old cluster's. All old objects have been imported by now,
@@ -320,7 +410,10 @@ impl Migration {
             let mut more = true;
             while more {
                 let page;
-                (page, more) = self.new.list(bucket.clone(), String::new(), None, 1000).await?;
+                (page, more) = self
+                    .new
+                    .list(bucket.clone(), String::new(), None, 1000)
+                    .await?;
                 // Purging each name instead would add a line per file to the audit log.
                 let remove = |name| {
                     let (new, bucket) = (self.new.clone(), bucket.clone());

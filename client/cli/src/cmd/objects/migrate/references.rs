@@ -30,14 +30,25 @@ pub(super) async fn import_objects(
     snapshot: &Snapshot,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let start = |(bucket, name, ObjectRecord { file, modified_ms, .. }): Named<ObjectRecord>| {
+    let start = |(
+        bucket,
+        name,
+        ObjectRecord {
+            file, modified_ms, ..
+        },
+    ): Named<ObjectRecord>| {
         let new = new.clone();
         async move {
-            let reference = Reference::Object { bucket: bucket.clone(), name: name.clone(), modified_ms };
+            let reference = Reference::Object {
+                bucket: bucket.clone(),
+                name: name.clone(),
+                modified_ms,
+            };
             Ok((import(&new, file, reference).await, (bucket, name, file)))
         }
     };
-    let finish = |(outcome, (bucket, name, file)): (Result<bool, ClientError>, Named<FileId>)| match outcome {
+    let finish = |(outcome, (bucket, name, file)): (Result<bool, ClientError>, Named<FileId>)| {
+        match outcome {
         Ok(true) => Ok(()),
         Ok(false) => report.omit_object(bucket, &name, file),
         Err(error) if error.code() == ErrorCode::PreconditionFailed => report.conflict(format!(
@@ -45,13 +56,27 @@ pub(super) async fn import_objects(
              --purge`"
         )),
         Err(error) => Err(error.into()),
+    }
     };
-    for_each(snapshot.objects().map_err(unreadable)?, CONCURRENCY, start, finish).await
+    for_each(
+        snapshot.objects().map_err(unreadable)?,
+        CONCURRENCY,
+        start,
+        finish,
+    )
+    .await
 }
 
-pub(super) async fn import_pins(new: &Client, snapshot: &Snapshot, now_ms: u64) -> Result<(), Failure> {
+pub(super) async fn import_pins(
+    new: &Client,
+    snapshot: &Snapshot,
+    now_ms: u64,
+) -> Result<(), Failure> {
     let files = snapshot.files().map_err(unreadable)?;
-    let pinned = files.filter(|file| file.as_ref().map_or(true, |file| is_pinned(file.pin, now_ms)));
+    let pinned = files.filter(|file| {
+        file.as_ref()
+            .map_or(true, |file| is_pinned(file.pin, now_ms))
+    });
     let start = |file: super::snapshot::OldFile| {
         let new = new.clone();
         async move { Ok(import(&new, file.id, Reference::Pin(file.pin)).await?) }
@@ -59,7 +84,11 @@ pub(super) async fn import_pins(new: &Client, snapshot: &Snapshot, now_ms: u64) 
     for_each(pinned, CONCURRENCY, start, |_| Ok(())).await
 }
 
-pub(super) async fn import_removed(new: &Client, snapshot: &Snapshot, now_ms: u64) -> Result<(), Failure> {
+pub(super) async fn import_removed(
+    new: &Client,
+    snapshot: &Snapshot,
+    now_ms: u64,
+) -> Result<(), Failure> {
     let mut records = snapshot.removed().map_err(unreadable)?.peekable();
     // Import the versions of one name in order, so that `undelete` restores the same version as in the old
     // cluster.
@@ -88,9 +117,26 @@ async fn import_versions(
             present.swap_remove(index);
             continue;
         }
-        let TrashRecord { object: ObjectRecord { file, modified_ms, .. }, removed_ms, due_ms } = record;
+        let TrashRecord {
+            object: ObjectRecord {
+                file, modified_ms, ..
+            },
+            removed_ms,
+            due_ms,
+        } = record;
         let (bucket, name) = (bucket.clone(), name.clone());
-        import(&new, file, Reference::Removed { bucket, name, modified_ms, removed_ms, due_ms }).await?;
+        import(
+            &new,
+            file,
+            Reference::Removed {
+                bucket,
+                name,
+                modified_ms,
+                removed_ms,
+                due_ms,
+            },
+        )
+        .await?;
     }
     Ok(())
 }
@@ -103,10 +149,18 @@ async fn versions_of(
     let (mut found, mut after) = (Vec::new(), None);
     loop {
         // A name sorts before all longer names that start with it.
-        let (page, more) = new.trash(bucket.clone(), name.to_string(), after, PAGE).await?;
-        after =
-            page.last().filter(|last| more && last.name == *name).map(|last| (name.clone(), last.version));
-        found.extend(page.into_iter().filter(|entry| entry.name == *name).map(|entry| entry.record));
+        let (page, more) = new
+            .trash(bucket.clone(), name.to_string(), after, PAGE)
+            .await?;
+        after = page
+            .last()
+            .filter(|last| more && last.name == *name)
+            .map(|last| (name.clone(), last.version));
+        found.extend(
+            page.into_iter()
+                .filter(|entry| entry.name == *name)
+                .map(|entry| entry.record),
+        );
         if after.is_none() {
             return Ok(found);
         }

@@ -46,7 +46,11 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(super) fn count(snapshot: &Snapshot, now_ms: u64, may_skip: Vec<FileId>) -> io::Result<Self> {
+    pub(super) fn count(
+        snapshot: &Snapshot,
+        now_ms: u64,
+        may_skip: Vec<FileId>,
+    ) -> io::Result<Self> {
         let buckets = snapshot.buckets()?;
         let mut report = Self {
             pools: snapshot.pools()?.len() as u64,
@@ -78,7 +82,11 @@ impl Report {
     pub(super) fn conflict(&mut self, problem: String) -> Result<(), Failure> {
         eprintln!("problem: {problem}");
         self.problems += 1;
-        if self.problems < MAX_PROBLEMS { Ok(()) } else { self.check() }
+        if self.problems < MAX_PROBLEMS {
+            Ok(())
+        } else {
+            self.check()
+        }
     }
 
     pub(super) fn unreadable_file(&mut self, file: FileId, why: &str) -> Result<(), Failure> {
@@ -113,7 +121,10 @@ impl Report {
         if self.problems == 0 {
             return Ok(());
         }
-        let reason = format!("the migration is not finished; problems listed above: {}", self.problems);
+        let reason = format!(
+            "the migration is not finished; problems listed above: {}",
+            self.problems
+        );
         Err(Failure::check("migration_incomplete", reason).hint(
             "check `wmall health` on the old cluster, resolve the problems and run the same command again; \
              if an earlier run completed, there is nothing to do",
@@ -125,7 +136,9 @@ impl Report {
             (false, _) => "dry run: nothing was changed".into(),
             (true, 0) => "the migration is complete, and every file was verified".into(),
             (true, skipped) => {
-                format!("the migration is complete, except for {skipped} unreadable files that were skipped")
+                format!(
+                    "the migration is complete, except for {skipped} unreadable files that were skipped"
+                )
             }
         };
         let rows = [
@@ -145,6 +158,8 @@ impl Report {
             ("removed objects", self.removed_objects.to_string()),
             ("pins", self.pins.to_string()),
         ];
-        rows.map(|(what, count)| format!("{what:<17}{count}\n")).concat() + &outcome
+        rows.map(|(what, count)| format!("{what:<17}{count}\n"))
+            .concat()
+            + &outcome
     }
 }

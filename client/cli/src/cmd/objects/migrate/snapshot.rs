@@ -125,13 +125,23 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<Pair>> {
 
 /// Splits a key of the form `BUCKET\0NAME`, and attaches both names to `record`.
 fn named<T>(key: &[u8], record: T) -> io::Result<Named<T>> {
-    let names = std::str::from_utf8(key).ok().and_then(|key| key.split_once('\0'));
+    let names = std::str::from_utf8(key)
+        .ok()
+        .and_then(|key| key.split_once('\0'));
     let (bucket, name) = names.ok_or_else(|| invalid("an object's key is malformed"))?;
-    Ok((bucket.parse().map_err(invalid)?, name.parse().map_err(invalid)?, record))
+    Ok((
+        bucket.parse().map_err(invalid)?,
+        name.parse().map_err(invalid)?,
+        record,
+    ))
 }
 
 fn object((file, size, modified_ms): StoredObject) -> ObjectRecord {
-    ObjectRecord { file: FileId(file), size, modified_ms }
+    ObjectRecord {
+        file: FileId(file),
+        size,
+        modified_ms,
+    }
 }
 
 impl Snapshot {
@@ -145,11 +155,16 @@ impl Snapshot {
         }
         let mut file = File::open(path)?;
         let hashed = file.metadata()?.len().saturating_sub(32);
-        let hash = blake3::Hasher::new().update_reader((&mut file).take(hashed))?.finalize();
+        let hash = blake3::Hasher::new()
+            .update_reader((&mut file).take(hashed))?
+            .finalize();
         if hash != read_array::<32>(&mut file)? {
             return Err(invalid("its checksum does not match"));
         }
-        Ok(Some(Self { path: path.into(), cluster }))
+        Ok(Some(Self {
+            path: path.into(),
+            cluster,
+        }))
     }
 
     /// Iterates over the records whose key starts with `kind`, in key order. `parse` gets the rest of the key.
@@ -174,7 +189,12 @@ impl Snapshot {
                 StoredScheme::Replicated(copies) => Scheme::Replicated { copies },
                 StoredScheme::ReedSolomon(data, parity) => Scheme::ReedSolomon { data, parity },
             };
-            Ok(OldPool { id, name, scheme, pg_bits })
+            Ok(OldPool {
+                id,
+                name,
+                scheme,
+                pg_bits,
+            })
         };
         self.records(b'p', parse)?.collect()
     }
@@ -187,7 +207,12 @@ impl Snapshot {
                 name,
                 pool,
                 objects,
-                rules: BucketRules { retention_ms, undelete_ms, max_objects, max_bytes },
+                rules: BucketRules {
+                    retention_ms,
+                    undelete_ms,
+                    max_objects,
+                    max_bytes,
+                },
             })
         };
         self.records(b'b', parse)?.collect()
@@ -204,7 +229,10 @@ impl Snapshot {
                 };
                 Scope { bucket, access }
             };
-            Ok(User { name, scopes: scopes.into_iter().map(scope).collect() })
+            Ok(User {
+                name,
+                scopes: scopes.into_iter().map(scope).collect(),
+            })
         };
         self.records(b'i', parse)?.collect()
     }
@@ -217,7 +245,13 @@ impl Snapshot {
                 StoredPin::Held => Pin::Held,
                 StoredPin::Until(due_ms) => Pin::Until(due_ms),
             };
-            Ok(OldFile { id: FileId(key.try_into().map_err(invalid)?), size, chunk_size, pools, pin })
+            Ok(OldFile {
+                id: FileId(key.try_into().map_err(invalid)?),
+                size,
+                chunk_size,
+                pools,
+                pin,
+            })
         })
     }
 
@@ -233,13 +267,19 @@ impl Snapshot {
     }
 
     /// Iterates over the removed versions. The versions of one name are ordered oldest first.
-    pub(super) fn removed(&self) -> io::Result<impl Iterator<Item = io::Result<Named<TrashRecord>>> + use<>> {
+    pub(super) fn removed(
+        &self,
+    ) -> io::Result<impl Iterator<Item = io::Result<Named<TrashRecord>>> + use<>> {
         self.records(b'x', |key, value| {
             let (stored, removed_ms, due_ms): StoredTrash = decode(value)?;
             // The key ends with a zero byte and the version number.
             named(
                 &key[..key.len().saturating_sub(9)],
-                TrashRecord { object: object(stored), removed_ms, due_ms },
+                TrashRecord {
+                    object: object(stored),
+                    removed_ms,
+                    due_ms,
+                },
             )
         })
     }
@@ -249,7 +289,9 @@ impl Snapshot {
     pub(super) fn digest(&self, cutoff_ms: u64) -> io::Result<blake3::Hash> {
         let mut hasher = blake3::Hasher::new();
         let mut add = |encoded: Vec<u8>| _ = hasher.update(&encoded);
-        self.pools()?.iter().for_each(|pool| add(codec::encode(&pool.name)));
+        self.pools()?
+            .iter()
+            .for_each(|pool| add(codec::encode(&pool.name)));
         self.buckets()?
             .iter()
             .for_each(|bucket| add(codec::encode(&(&bucket.name, bucket.pool, bucket.rules))));

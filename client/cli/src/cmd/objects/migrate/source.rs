@@ -21,14 +21,25 @@ pub(super) struct OldCluster {
 pub(super) fn error_of(output: &Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     let error = stderr.lines().find(|line| line.starts_with("error"));
-    error.map_or_else(|| format!("the old binary exited with {}", output.status), String::from)
+    error.map_or_else(
+        || format!("the old binary exited with {}", output.status),
+        String::from,
+    )
 }
 
 impl OldCluster {
     fn spawn(&self, args: &[&OsStr]) -> Result<Child, Failure> {
         let mut command = Command::new(&self.binary);
-        command.arg("--config").arg(&self.config).arg("--quiet").args(args);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+            .arg("--config")
+            .arg(&self.config)
+            .arg("--quiet")
+            .args(args);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
         command.spawn().map_err(|e| {
             Failure::local(format!("cannot run {}", self.binary.display()), &e)
                 .hint("pass the path of the old binary to --old-binary, such as ./wmall-old")
@@ -42,11 +53,21 @@ impl OldCluster {
 
     /// Saves the cluster's current metadata to `path`.
     pub(super) async fn snapshot(&self, path: &Path) -> Result<Snapshot, Failure> {
-        let child = self.spawn(&["meta".as_ref(), "snapshot".as_ref(), "save".as_ref(), path.as_ref()])?;
-        let output =
-            child.wait_with_output().await.map_err(|e| Failure::local("cannot run the old binary", &e))?;
+        let child = self.spawn(&[
+            "meta".as_ref(),
+            "snapshot".as_ref(),
+            "save".as_ref(),
+            path.as_ref(),
+        ])?;
+        let output = child
+            .wait_with_output()
+            .await
+            .map_err(|e| Failure::local("cannot run the old binary", &e))?;
         if !output.status.success() || !path.exists() {
-            let reason = format!("cannot read the old cluster's metadata: {}", error_of(&output));
+            let reason = format!(
+                "cannot read the old cluster's metadata: {}",
+                error_of(&output)
+            );
             return Err(Failure::check("source_failed", reason).hint(
                 "start the old cluster with its own binary, and pass that binary and an admin's \
                  client.toml",

@@ -26,7 +26,9 @@ pub(super) async fn for_each<
         {
             running.spawn(start(item.map_err(unreadable)?));
         }
-        let Some(joined) = running.join_next().await else { return Ok(()) };
+        let Some(joined) = running.join_next().await else {
+            return Ok(());
+        };
         finish(joined.map_err(|error| Failure::local("a task of the migration failed", &error))??)?;
     }
 }

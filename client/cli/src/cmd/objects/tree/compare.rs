@@ -25,22 +25,41 @@ pub(super) struct Objects {
 
 impl Objects {
     pub(super) fn new(job: &Arc<Job>) -> Self {
-        Self { job: job.clone(), page: VecDeque::new(), after: None, more: true }
+        Self {
+            job: job.clone(),
+            page: VecDeque::new(),
+            after: None,
+            more: true,
+        }
     }
 
     /// Returns whether another object follows.
     pub(super) async fn has_next(&mut self) -> Result<bool, Failure> {
-        let Job { client, remote, filter, .. } = &*self.job;
+        let Job {
+            client,
+            remote,
+            filter,
+            ..
+        } = &*self.job;
         while self.page.is_empty() && self.more {
             let (entries, more) = client
-                .list(remote.bucket.clone(), remote.prefix.clone(), self.after.take(), PAGE as u32)
+                .list(
+                    remote.bucket.clone(),
+                    remote.prefix.clone(),
+                    self.after.take(),
+                    PAGE as u32,
+                )
                 .await?;
             self.after = entries.last().map(|entry| entry.name.clone());
             self.more = more && self.after.is_some();
             for entry in entries {
-                let name =
-                    entry.name.as_str().strip_prefix(&remote.prefix).filter(|name| filter.selects(name));
-                self.page.extend(name.map(|name| (name.to_string(), entry.record)));
+                let name = entry
+                    .name
+                    .as_str()
+                    .strip_prefix(&remote.prefix)
+                    .filter(|name| filter.selects(name));
+                self.page
+                    .extend(name.map(|name| (name.to_string(), entry.record)));
             }
         }
         Ok(!self.page.is_empty())
@@ -64,9 +83,15 @@ impl Files {
         let ((sender, pages), job) = (mpsc::channel(1), job.clone());
         tokio::task::spawn_blocking(move || {
             let mut walk = Walk::new(&job.directory, &job.filter);
-            while sender.blocking_send(walk.by_ref().take(PAGE).collect()).is_ok() {}
+            while sender
+                .blocking_send(walk.by_ref().take(PAGE).collect())
+                .is_ok()
+            {}
         });
-        Self { pages: Some(pages), page: VecDeque::new() }
+        Self {
+            pages: Some(pages),
+            page: VecDeque::new(),
+        }
     }
 
     /// Returns whether another file follows.
@@ -103,18 +128,34 @@ pub(super) struct Comparison {
 
 impl Comparison {
     pub(super) fn new(job: &Arc<Job>) -> Self {
-        Self { files: Files::new(job), objects: Objects::new(job) }
+        Self {
+            files: Files::new(job),
+            objects: Objects::new(job),
+        }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<Pair>, Failure> {
         self.files.has_next().await?;
         self.objects.has_next().await?;
         let (files, objects) = (&mut self.files.page, &mut self.objects.page);
-        let names = [files.front().map(|(name, _)| name), objects.front().map(|(name, _)| name)];
-        let Some(name) = names.into_iter().flatten().min().cloned() else { return Ok(None) };
-        let local = files.pop_front_if(|(own, _)| *own == name).map(|(_, local)| local);
-        let remote = objects.pop_front_if(|(own, _)| *own == name).map(|(_, record)| record);
-        Ok(Some(Pair { name, local, remote }))
+        let names = [
+            files.front().map(|(name, _)| name),
+            objects.front().map(|(name, _)| name),
+        ];
+        let Some(name) = names.into_iter().flatten().min().cloned() else {
+            return Ok(None);
+        };
+        let local = files
+            .pop_front_if(|(own, _)| *own == name)
+            .map(|(_, local)| local);
+        let remote = objects
+            .pop_front_if(|(own, _)| *own == name)
+            .map(|(_, record)| record);
+        Ok(Some(Pair {
+            name,
+            local,
+            remote,
+        }))
     }
 }
 
@@ -139,7 +180,8 @@ impl Parents {
     pub(super) fn above(&self, path: &str) -> Option<&str> {
         let is_above = |parent: &&String| {
             let is_directory = parent.is_empty() || parent.ends_with('/');
-            path.strip_prefix(*parent).is_some_and(|rest| is_directory || rest.starts_with('/'))
+            path.strip_prefix(*parent)
+                .is_some_and(|rest| is_directory || rest.starts_with('/'))
         };
         self.0.iter().find(is_above).map(String::as_str)
     }
@@ -158,6 +200,9 @@ mod tests {
             found.unwrap_or_default()
         };
         let paths = ["a", "a.txt", "a.txt/x", "a/b", "a0", "b/", "b/c", "c"];
-        assert_eq!(paths.map(&mut above), ["", "", "a.txt", "a", "", "", "b/", ""]);
+        assert_eq!(
+            paths.map(&mut above),
+            ["", "", "a.txt", "a", "", "", "b/", ""]
+        );
     }
 }

@@ -31,8 +31,13 @@ pub(super) struct Stamp {
 
 impl Stamp {
     pub(super) fn of(metadata: &Metadata) -> Self {
-        let since_epoch = Duration::new(metadata.ctime().max(0) as u64, metadata.ctime_nsec() as u32);
-        Self { size: metadata.len(), inode: metadata.ino(), changed: UNIX_EPOCH + since_epoch }
+        let since_epoch =
+            Duration::new(metadata.ctime().max(0) as u64, metadata.ctime_nsec() as u32);
+        Self {
+            size: metadata.len(),
+            inode: metadata.ino(),
+            changed: UNIX_EPOCH + since_epoch,
+        }
     }
 
     /// Returns the time since the last change, or zero if that is in the future.
@@ -59,7 +64,11 @@ impl Stamp {
 pub(super) fn open(path: &Path) -> io::Result<File> {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits() as i32;
     let file = File::options().read(true).custom_flags(flags).open(path)?;
-    if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("it is not a regular file")) }
+    if file.metadata()?.is_file() {
+        Ok(file)
+    } else {
+        Err(io::Error::other("it is not a regular file"))
+    }
 }
 
 /// Returns the CID that the first `size` bytes of the file have with `chunk_size` and a sealed bucket's `keys`, or
@@ -94,7 +103,11 @@ fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Optio
         }
         chunks.push(ChunkId(hasher.finalize().into()));
     }
-    Ok(Some(Manifest::new(size, chunk_size, chunks).map_err(io::Error::other)?.id()))
+    Ok(Some(
+        Manifest::new(size, chunk_size, chunks)
+            .map_err(io::Error::other)?
+            .id(),
+    ))
 }
 
 /// Reads a whole file. Returns `None` if it no longer matches `stamp`, or changed while it was read.
@@ -107,5 +120,8 @@ pub(super) fn read_stable(path: &Path, stamp: Stamp) -> io::Result<Option<Vec<u8
     };
     let content = read()?;
     let repeats = !stamp.is_recent() || read()? == content;
-    Ok((repeats && content.len() as u64 == stamp.size && stamp.still_describes(&file)?).then_some(content))
+    Ok(
+        (repeats && content.len() as u64 == stamp.size && stamp.still_describes(&file)?)
+            .then_some(content),
+    )
 }

@@ -27,7 +27,11 @@ use crate::cmd::objects::part_file::{PartFile, is_part_name};
 use crate::exit::Failure;
 
 /// Downloads the new and changed objects. Then removes the planned files.
-pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Removals) -> Result<(), Failure> {
+pub(super) async fn pass(
+    job: &Arc<Job>,
+    workers: &mut Workers,
+    removals: &Removals,
+) -> Result<(), Failure> {
     let moved = if removals.is_empty() || job.dry_run {
         Vec::new()
     } else {
@@ -37,13 +41,20 @@ pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Remov
     if comparison.objects.has_next().await? && !job.dry_run {
         create_directory(&job.directory)?;
     }
-    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+    while let Some(Pair {
+        name,
+        local,
+        remote,
+    }) = comparison.next().await?
+    {
         let Some(object) = remote else {
             continue;
         };
         if object.size == 0 && (name.is_empty() || name.ends_with('/')) {
             let name = if name.is_empty() { "./".into() } else { name };
-            workers.report.record(name, Ok(Outcome::Skipped("it only marks a directory")));
+            workers
+                .report
+                .record(name, Ok(Outcome::Skipped("it only marks a directory")));
             continue;
         }
         let checked = check_name(&name, &files).inspect(|()| files.add(&name));
@@ -61,8 +72,12 @@ pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Remov
     if !job.dry_run && workers.report.has_changes() {
         // Each file was synced before its rename. This makes the renames durable.
         let directory = job.directory.clone();
-        let synced = job.blocking(move || Ok(rustix::fs::syncfs(File::open(directory)?)?)).await;
-        synced.map_err(|error| Failure::local(format!("cannot sync {}", job.directory.display()), &error))?;
+        let synced = job
+            .blocking(move || Ok(rustix::fs::syncfs(File::open(directory)?)?))
+            .await;
+        synced.map_err(|error| {
+            Failure::local(format!("cannot sync {}", job.directory.display()), &error)
+        })?;
     }
     if removals.is_empty() {
         return Ok(());
@@ -77,15 +92,25 @@ pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Remov
 /// Rejects a name that is not a plain relative path, or that needs one of the earlier `files` as a directory.
 fn check_name(name: &str, files: &Parents) -> Result<(), Failure> {
     let (code, reason) = if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
-        ("bad_name", "the name has an empty, `.` or `..` component".to_string())
+        (
+            "bad_name",
+            "the name has an empty, `.` or `..` component".to_string(),
+        )
     } else if name.rsplit('/').next().is_some_and(is_part_name) {
-        ("bad_name", "the name is reserved for unfinished downloads".to_string())
+        (
+            "bad_name",
+            "the name is reserved for unfinished downloads".to_string(),
+        )
     } else if let Some(file) = files.above(name) {
-        ("name_conflict", format!("{file:?} is the name of an object, so it cannot also be a directory"))
+        (
+            "name_conflict",
+            format!("{file:?} is the name of an object, so it cannot also be a directory"),
+        )
     } else {
         return Ok(());
     };
-    Err(Failure::check(code, reason).hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
+    Err(Failure::check(code, reason)
+        .hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
 }
 
 /// Renames the planned files that are in the way: one where an object needs a directory, and those in a directory where
@@ -99,7 +124,12 @@ async fn move_obstacles(
     let mut extra = Parents::default();
     let mut objects = Parents::default();
     let mut moved = Vec::new();
-    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+    while let Some(Pair {
+        name,
+        local,
+        remote,
+    }) = comparison.next().await?
+    {
         // The obstacle, and the length of the path that both sides need.
         let obstacle = match (local, remote) {
             (Some(Local::File(_)), None) if removals.includes(&name) => {
@@ -112,24 +142,38 @@ async fn move_obstacles(
             }
             _ => None,
         };
-        let Some((length, name)) = obstacle else { continue };
+        let Some((length, name)) = obstacle else {
+            continue;
+        };
         let aside = format!("{}.wmall-old{}", &name[..length], &name[length..]);
         let root = job.directory.clone();
         let from = name.clone();
-        match job.blocking(move || rename(&root, &from, &aside).map(|()| aside)).await {
+        match job
+            .blocking(move || rename(&root, &from, &aside).map(|()| aside))
+            .await
+        {
             Ok(aside) => moved.push(aside),
-            Err(error) => {
-                workers.report.record(name, Err(Failure::local("cannot move it out of the way", &error)))
-            }
+            Err(error) => workers.report.record(
+                name,
+                Err(Failure::local("cannot move it out of the way", &error)),
+            ),
         }
     }
     Ok(moved)
 }
 
-async fn remove_extra(job: &Arc<Job>, workers: &Workers, removals: &Removals) -> Result<(), Failure> {
+async fn remove_extra(
+    job: &Arc<Job>,
+    workers: &Workers,
+    removals: &Removals,
+) -> Result<(), Failure> {
     let mut comparison = Comparison::new(job);
     while let Some(pair) = comparison.next().await? {
-        if let Pair { name, local: Some(Local::File(_)), remote: None } = pair
+        if let Pair {
+            name,
+            local: Some(Local::File(_)),
+            remote: None,
+        } = pair
             && removals.includes(&name)
         {
             remove_file(job, workers, name).await;
@@ -143,11 +187,17 @@ async fn remove_file(job: &Job, workers: &Workers, name: String) {
     let removed = job
         .blocking(move || {
             protect(&root.join(&path))?;
-            if dry_run { Ok(()) } else { remove(&root, &path) }
+            if dry_run {
+                Ok(())
+            } else {
+                remove(&root, &path)
+            }
         })
         .await;
     let failed = |error| Failure::local("cannot remove it", &error);
-    workers.report.record(name, removed.map(|()| Outcome::Removed).map_err(failed));
+    workers
+        .report
+        .record(name, removed.map(|()| Outcome::Removed).map_err(failed));
 }
 
 fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
@@ -196,9 +246,9 @@ fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(Owne
             opened => opened,
         };
         directory = opened.map_err(|error| match error {
-            Errno::NOTDIR | Errno::LOOP => {
-                io::Error::other(format!("{part:?} is a file or a symbolic link, not a directory"))
-            }
+            Errno::NOTDIR | Errno::LOOP => io::Error::other(format!(
+                "{part:?} is a file or a symbolic link, not a directory"
+            )),
             other => other.into(),
         })?;
     }
@@ -208,8 +258,11 @@ fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(Owne
 fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
     let (directory, name) = open_parent(root, path, true)?;
     protect(&root.join(path))?;
-    let in_use =
-        || io::Error::other("its .wmall-part file is in use by another download, or belongs to another user");
+    let in_use = || {
+        io::Error::other(
+            "its .wmall-part file is in use by another download, or belongs to another user",
+        )
+    };
     PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
 }
 
@@ -225,8 +278,10 @@ async fn update(
             return Ok(Outcome::Unchanged);
         }
         Some(Local::Special(reason)) => {
-            let failure =
-                Failure::check("name_conflict", format!("the local file is not replaced, because {reason}"));
+            let failure = Failure::check(
+                "name_conflict",
+                format!("the local file is not replaced, because {reason}"),
+            );
             return Err(failure.hint("remove the local file"));
         }
         _ if job.dry_run => return Ok(Outcome::Downloaded(object.size)),
@@ -243,7 +298,8 @@ async fn update(
     let (root, size) = (job.directory.clone(), download.length());
     let failed = |error: io::Error| match error.kind() {
         io::ErrorKind::IsADirectory => {
-            Failure::check("name_conflict", "a local directory has this name").hint("remove the directory")
+            Failure::check("name_conflict", "a local directory has this name")
+                .hint("remove the directory")
         }
         _ => Failure::local("cannot write it", &error),
     };
@@ -257,7 +313,12 @@ async fn update(
         };
         job.blocking(writing).await.map_err(failed)?;
     } else {
-        let opening = move || Ok((open_part(&root, &name, size)?, content::open(&root.join(name)).ok()));
+        let opening = move || {
+            Ok((
+                open_part(&root, &name, size)?,
+                content::open(&root.join(name)).ok(),
+            ))
+        };
         let (part, older) = job.blocking(opening).await.map_err(failed)?;
         part.fill(&download, older, meter).await?;
         job.blocking(move || part.publish()).await.map_err(failed)?;

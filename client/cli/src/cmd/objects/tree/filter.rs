@@ -26,16 +26,26 @@ impl FromStr for Pattern {
             return Err("`!` is not supported; combine --include and --exclude".into());
         }
         let glob = glob::Pattern::new(glob).map_err(|error| error.to_string())?;
-        Ok(Self { glob, anchored: path.contains('/'), only_directories: path != text })
+        Ok(Self {
+            glob,
+            anchored: path.contains('/'),
+            only_directories: path != text,
+        })
     }
 }
 
 impl Pattern {
     /// Returns whether the pattern matches `path` or one of its parents. A directory's path ends with a slash.
     fn matches(&self, path: &str) -> bool {
-        let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+        let options = MatchOptions {
+            require_literal_separator: true,
+            ..MatchOptions::new()
+        };
         let own = (!self.only_directories && !path.ends_with('/')).then_some(path);
-        let mut candidates = path.match_indices('/').map(|(at, _)| &path[..at]).chain(own);
+        let mut candidates = path
+            .match_indices('/')
+            .map(|(at, _)| &path[..at])
+            .chain(own);
         candidates.any(|candidate| {
             let name = candidate.rsplit('/').next().filter(|_| !self.anchored);
             self.glob.matches_with(name.unwrap_or(candidate), options)
@@ -63,7 +73,8 @@ impl Filter {
     }
 
     pub(super) fn selects(&self, path: &str) -> bool {
-        !self.excludes(path) && (self.include.is_empty() || self.include.iter().any(|p| p.matches(path)))
+        !self.excludes(path)
+            && (self.include.is_empty() || self.include.iter().any(|p| p.matches(path)))
     }
 }
 
@@ -85,9 +96,16 @@ mod tests {
             ("**/y/b", "x/y/b y/b"),
         ] {
             let parsed: Pattern = pattern.parse().unwrap();
-            let found: Vec<_> = paths.into_iter().filter(|path| parsed.matches(path)).collect();
+            let found: Vec<_> = paths
+                .into_iter()
+                .filter(|path| parsed.matches(path))
+                .collect();
             assert_eq!(found.join(" "), expected, "{pattern}");
         }
-        assert!(["", "/", "[a", "!a"].iter().all(|bad| bad.parse::<Pattern>().is_err()));
+        assert!(
+            ["", "/", "[a", "!a"]
+                .iter()
+                .all(|bad| bad.parse::<Pattern>().is_err())
+        );
     }
 }

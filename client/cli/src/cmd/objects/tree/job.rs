@@ -43,18 +43,31 @@ impl Remote {
             Failure::usage(format!("{text:?} is not BUCKET/PREFIX/: {why}"))
                 .hint("write BUCKET/ for a whole bucket")
         };
-        let (bucket, prefix) = text.split_once('/').ok_or_else(|| invalid(&"it has no slash"))?;
+        let (bucket, prefix) = text
+            .split_once('/')
+            .ok_or_else(|| invalid(&"it has no slash"))?;
         let bucket = parse_bucket(bucket).map_err(|error| invalid(&error))?;
         if !prefix.is_empty() {
             ObjectName::new(prefix).map_err(|error| invalid(&error))?;
         }
-        let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };
-        Ok(Self { bucket, prefix: format!("{prefix}{slash}") })
+        let slash = if prefix.is_empty() || prefix.ends_with('/') {
+            ""
+        } else {
+            "/"
+        };
+        Ok(Self {
+            bucket,
+            prefix: format!("{prefix}{slash}"),
+        })
     }
 
     /// Rejects a prefix under which `get -r` of the whole bucket could not restore the files.
     pub(super) fn check_for_upload(&self) -> Result<(), Failure> {
-        match self.prefix.split_terminator('/').any(|part| matches!(part, "" | "." | "..")) {
+        match self
+            .prefix
+            .split_terminator('/')
+            .any(|part| matches!(part, "" | "." | ".."))
+        {
             true => Err(Failure::usage(format!(
                 "the prefix {:?} has an empty, `.` or `..` component",
                 self.prefix
@@ -64,8 +77,12 @@ impl Remote {
     }
 
     pub(super) fn object(&self, name: &str) -> Result<(BucketName, ObjectName), Failure> {
-        let invalid = |error| Failure::check("bad_name", format!("{error}")).hint("rename the file");
-        Ok((self.bucket.clone(), ObjectName::new(format!("{}{name}", self.prefix)).map_err(invalid)?))
+        let invalid =
+            |error| Failure::check("bad_name", format!("{error}")).hint("rename the file");
+        Ok((
+            self.bucket.clone(),
+            ObjectName::new(format!("{}{name}", self.prefix)).map_err(invalid)?,
+        ))
     }
 }
 
@@ -98,7 +115,11 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn new(client: Client, directory: PathBuf, remote: Remote) -> Self {
-        let (filter, put, threads) = (Filter::default(), PutOptions::default(), Semaphore::new(MAX_THREADS));
+        let (filter, put, threads) = (
+            Filter::default(),
+            PutOptions::default(),
+            Semaphore::new(MAX_THREADS),
+        );
         Self {
             client,
             directory,
@@ -125,7 +146,9 @@ impl Job {
                 return Err(Failure::refused(format!(
                     "the source lacks the file {marker:?}, so nothing was changed"
                 ))
-                .hint("--require is relative to the source; check both, and that the disk is mounted"));
+                .hint(
+                    "--require is relative to the source; check both, and that the disk is mounted",
+                ));
             }
         }
         Ok(())
@@ -137,7 +160,9 @@ impl Job {
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let _thread = self.threads.acquire().await.map_err(io::Error::other)?;
-        tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+        tokio::task::spawn_blocking(work)
+            .await
+            .map_err(io::Error::other)?
     }
 
     /// Returns whether a local file has the content of an object, by computing its CID. A file that cannot be read
@@ -152,25 +177,38 @@ impl Job {
             return Ok(false);
         }
         let key = (name, stamp, object.file);
-        if self.matches.as_ref().is_some_and(|matches| matches.contains(key)) {
+        if self
+            .matches
+            .as_ref()
+            .is_some_and(|matches| matches.contains(key))
+        {
             return Ok(true);
         }
         // Decide this before reading: the file must have been at rest for the whole read.
         let at_rest = !stamp.is_recent();
         let same = self.starts_with(name, object).await?;
-        self.matches.iter().filter(|_| same && at_rest).for_each(|matches| matches.add(key));
+        self.matches
+            .iter()
+            .filter(|_| same && at_rest)
+            .for_each(|matches| matches.add(key));
         Ok(same)
     }
 
     /// Returns whether a local file starts with the content of an object, under any key.
-    pub(super) async fn starts_with(&self, name: &str, object: &ObjectRecord) -> Result<bool, Failure> {
+    pub(super) async fn starts_with(
+        &self,
+        name: &str,
+        object: &ObjectRecord,
+    ) -> Result<bool, Failure> {
         let path = self.directory.join(name);
         let usual = self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
         let keys = self.client.seal_keys(&self.remote.bucket).await?;
         if self.has_cid(&path, object, usual, keys.clone()).await {
             return Ok(true);
         }
-        let Some(chunk_size) = self.chunk_size_of(name).await? else { return Ok(false) };
+        let Some(chunk_size) = self.chunk_size_of(name).await? else {
+            return Ok(false);
+        };
         let keys = match keys {
             Some(keys) => Some(self.client.sealed_with(keys, object.file).await?),
             None if chunk_size == usual => return Ok(false),
@@ -180,7 +218,9 @@ impl Job {
     }
 
     pub(super) async fn has_earlier_key(&self, object: &ObjectRecord) -> Result<bool, Failure> {
-        let Some(keys) = self.client.seal_keys(&self.remote.bucket).await? else { return Ok(false) };
+        let Some(keys) = self.client.seal_keys(&self.remote.bucket).await? else {
+            return Ok(false);
+        };
         Ok(keys.ids().last() != Some(&self.client.key_id(object.file).await?))
     }
 
@@ -192,7 +232,9 @@ impl Job {
         keys: Option<SealKeys>,
     ) -> bool {
         let (path, size) = (path.to_path_buf(), object.size);
-        let cid = self.blocking(move || content::cid(&content::open(&path)?, size, chunk_size, keys)).await;
+        let cid = self
+            .blocking(move || content::cid(&content::open(&path)?, size, chunk_size, keys))
+            .await;
         cid.is_ok_and(|cid| cid == Some(object.file))
     }
 
@@ -250,7 +292,11 @@ pub(super) struct Workers {
 
 impl Workers {
     pub(super) fn new(report: Arc<Report>) -> Self {
-        Self { report, running: JoinSet::new(), memory: Arc::new(Semaphore::new(MEMORY_BYTES as usize)) }
+        Self {
+            report,
+            running: JoinSet::new(),
+            memory: Arc::new(Semaphore::new(MEMORY_BYTES as usize)),
+        }
     }
 
     /// Waits for capacity, then starts the work on one file. `size` is `None` for work that the progress bar does
@@ -284,7 +330,9 @@ impl Workers {
 
     async fn join_one(&mut self) -> Result<(), Failure> {
         let joined = self.running.join_next().await.transpose();
-        joined.map(drop).map_err(|error| Failure::check("internal", error.to_string()))
+        joined
+            .map(drop)
+            .map_err(|error| Failure::check("internal", error.to_string()))
     }
 
     /// Waits for all files in progress.

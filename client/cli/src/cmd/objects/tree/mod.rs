@@ -51,7 +51,10 @@ pub(crate) async fn put(
     let mut job = upload_job(context, directory, remote, options).await?;
     job.renews_key = true;
     let job = Arc::new(job);
-    run_once(context, &job, async |workers| pass(&job, workers, Direction::Upload, None).await).await
+    run_once(context, &job, async |workers| {
+        pass(&job, workers, Direction::Upload, None).await
+    })
+    .await
 }
 
 /// `wmall put` with several files: uploads each under its own name.
@@ -64,20 +67,37 @@ pub(crate) async fn put_files(
     remote.check_for_upload()?;
     let mut files = BTreeMap::new();
     for path in paths {
-        let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
-        if let Some(other) = files.insert(name.clone(), path.clone()).filter(|other| *other != path) {
-            let reason =
-                format!("{} and {} would both be stored as {name:?}", other.display(), path.display());
+        let name = path
+            .file_name()
+            .unwrap_or(path.as_os_str())
+            .to_string_lossy()
+            .into_owned();
+        if let Some(other) = files
+            .insert(name.clone(), path.clone())
+            .filter(|other| *other != path)
+        {
+            let reason = format!(
+                "{} and {} would both be stored as {name:?}",
+                other.display(),
+                path.display()
+            );
             return Err(Failure::usage(reason).hint("upload their common directory with -r"));
         }
     }
     let job = Arc::new(upload_job(context, PathBuf::new(), remote, options).await?);
     let unfinished = Arc::new(Unfinished::of(&job).await?);
     run_once(context, &job, async |workers| {
-        let files: Vec<_> = files.into_iter().map(|(name, path)| (name, named_file(&path))).collect();
-        let size =
-            |file: &Result<(PathBuf, Stamp), Failure>| file.as_ref().map_or(0, |(_, stamp)| stamp.size);
-        workers.report.set_total(files.len() as u64, files.iter().map(|(_, file)| size(file)).sum());
+        let files: Vec<_> = files
+            .into_iter()
+            .map(|(name, path)| (name, named_file(&path)))
+            .collect();
+        let size = |file: &Result<(PathBuf, Stamp), Failure>| {
+            file.as_ref().map_or(0, |(_, stamp)| stamp.size)
+        };
+        workers.report.set_total(
+            files.len() as u64,
+            files.iter().map(|(_, file)| size(file)).sum(),
+        );
         for (name, file) in files {
             let (job, size) = (job.clone(), size(&file));
             let unfinished = unfinished.clone();
@@ -88,7 +108,11 @@ pub(crate) async fn put_files(
                     &unfinished,
                     path,
                     stamp,
-                    PutOptions { object, progress: Some(meter), ..job.put.clone() },
+                    PutOptions {
+                        object,
+                        progress: Some(meter),
+                        ..job.put.clone()
+                    },
                 )
                 .await
             };
@@ -108,16 +132,25 @@ fn named_file(path: &Path) -> Result<(PathBuf, Stamp), Failure> {
             .hint("upload a directory with -r, and a pipe alone"));
     }
     if path.file_name().is_some_and(|name| name.to_str().is_none()) {
-        return Err(Failure::check("bad_name", "the name is not valid UTF-8").hint("rename the file"));
+        return Err(
+            Failure::check("bad_name", "the name is not valid UTF-8").hint("rename the file")
+        );
     }
     Ok((path.canonicalize().map_err(failed)?, Stamp::of(&metadata)))
 }
 
 /// `wmall get -r`: downloads the new and changed objects under a prefix.
-pub(crate) async fn get(context: &Context, remote: Remote, directory: PathBuf) -> Result<(), Failure> {
+pub(crate) async fn get(
+    context: &Context,
+    remote: Remote,
+    directory: PathBuf,
+) -> Result<(), Failure> {
     let job = Arc::new(Job::new(context.connect().await?, directory, remote));
     require_objects(&job).await?;
-    run_once(context, &job, async |workers| pass(&job, workers, Direction::Download, None).await).await
+    run_once(context, &job, async |workers| {
+        pass(&job, workers, Direction::Download, None).await
+    })
+    .await
 }
 
 /// `wmall rm -r`: removes the objects under a prefix.
@@ -133,7 +166,11 @@ pub(crate) async fn remove(
     let mut objects = require_objects(&job).await?;
     run_once(context, &job, async |workers| {
         while let Some((name, object)) = objects.next().await? {
-            workers.start(name, Some(0), |name, _| upload::remove(job.clone(), name, object, purge)).await?;
+            workers
+                .start(name, Some(0), |name, _| {
+                    upload::remove(job.clone(), name, object, purge)
+                })
+                .await?;
         }
         Ok(())
     })
@@ -172,7 +209,10 @@ pub(crate) async fn removed(
         )
         .hint("`wmall ls --removed` lists the versions that can be restored"));
     }
-    run_once(context, &job, async |workers| versions::restore_all(&job, chosen, workers).await).await
+    run_once(context, &job, async |workers| {
+        versions::restore_all(&job, chosen, workers).await
+    })
+    .await
 }
 
 /// Connects, and rejects what would fail every upload: an invalid chunk size or an unknown bucket.
@@ -182,7 +222,11 @@ async fn upload_job(
     remote: Remote,
     options: PutOptions,
 ) -> Result<Job, Failure> {
-    options.chunk_size.map(check_chunk_size).transpose().map_err(wmall_client::ClientError::from)?;
+    options
+        .chunk_size
+        .map(check_chunk_size)
+        .transpose()
+        .map_err(wmall_client::ClientError::from)?;
     let mut job = Job::new(context.connect().await?, directory, remote);
     job.client.bucket(job.remote.bucket.clone()).await?;
     job.put = options;
@@ -190,7 +234,12 @@ async fn upload_job(
 }
 
 fn check_source(directory: &Path) -> Result<(), Failure> {
-    let failed = |error| Failure::local(format!("cannot read the directory {}", directory.display()), &error);
+    let failed = |error| {
+        Failure::local(
+            format!("cannot read the directory {}", directory.display()),
+            &error,
+        )
+    };
     std::fs::read_dir(directory).map(drop).map_err(failed)
 }
 
@@ -200,8 +249,13 @@ async fn require_objects(job: &Arc<Job>) -> Result<Objects, Failure> {
         return Ok(objects);
     }
     let Remote { bucket, prefix } = &job.remote;
-    Err(Failure::check("not_found", format!("there are no objects under {bucket}/{prefix}"))
-        .hint(format!("`wmall ls {bucket} --delimiter /` lists the top level of the bucket")))
+    Err(Failure::check(
+        "not_found",
+        format!("there are no objects under {bucket}/{prefix}"),
+    )
+    .hint(format!(
+        "`wmall ls {bucket} --delimiter /` lists the top level of the bucket"
+    )))
 }
 
 /// Makes one pass over all files. A second task counts them for the progress bar.
@@ -212,11 +266,19 @@ async fn pass(
     delete: Option<Limit>,
 ) -> Result<(), Failure> {
     job.check_markers(direction).await?;
-    let planned = if delete.is_some() { Removals::plan(job, direction).await? } else { Removals::default() };
+    let planned = if delete.is_some() {
+        Removals::plan(job, direction).await?
+    } else {
+        Removals::default()
+    };
     job.check_markers(direction).await?;
     // New files are copied even if too many would be removed.
     let within_limit = delete.map_or(Ok(()), |limit| planned.check(limit));
-    let removals = if within_limit.is_ok() || job.dry_run { planned } else { Removals::default() };
+    let removals = if within_limit.is_ok() || job.dry_run {
+        planned
+    } else {
+        Removals::default()
+    };
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
         counting.spawn(count(job.clone(), workers.report.clone(), direction));
@@ -258,7 +320,11 @@ async fn run(
     let mut workers = Workers::new(report.clone());
     let started = work(&mut workers).await;
     let finished = workers.finish().await;
-    let undo = if report.can_undo() { versions::undo_command(job, &report).await } else { Ok(None) };
+    let undo = if report.can_undo() {
+        versions::undo_command(job, &report).await
+    } else {
+        Ok(None)
+    };
     let mut summary = report.finish()?;
     let found = undo.map(|undo| summary.undo = undo);
     Ok((summary, started.and(finished).and(found)))
@@ -270,7 +336,12 @@ async fn run_once(
     job: &Job,
     work: impl AsyncFnOnce(&mut Workers) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let (summary, ended) = run(job, Report::new(context.format, job.dry_run, context.quiet), work).await?;
+    let (summary, ended) = run(
+        job,
+        Report::new(context.format, job.dry_run, context.quiet),
+        work,
+    )
+    .await?;
     job.client.close().await;
     if ended.is_ok() || summary != TransferSummary::default() {
         summary.print(context, job.dry_run)?;

@@ -68,11 +68,25 @@ impl Pass {
     }
 
     fn count(&self, id: [u8; 8], add: impl FnOnce(&mut KeyUse)) {
-        let key = if self.ids.contains(&id) { to_hex(&id) } else { "unknown".into() };
-        add(self.counts.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default());
+        let key = if self.ids.contains(&id) {
+            to_hex(&id)
+        } else {
+            "unknown".into()
+        };
+        add(self
+            .counts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(key)
+            .or_default());
     }
 
-    async fn object(self: Arc<Self>, name: String, file: FileId, size: u64) -> Result<Outcome, Failure> {
+    async fn object(
+        self: Arc<Self>,
+        name: String,
+        file: FileId,
+        size: u64,
+    ) -> Result<Outcome, Failure> {
         let id = self.job.client.key_id(file).await?;
         if id == self.current() || self.job.dry_run {
             self.count(id, |key| key.objects += 1);
@@ -84,7 +98,9 @@ impl Pass {
             false => Err(Failure::check("corrupt", "no key of the bucket has sealed it")
                 .hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
         };
-        self.count(if moved.is_ok() { self.current() } else { id }, |key| key.objects += 1);
+        self.count(if moved.is_ok() { self.current() } else { id }, |key| {
+            key.objects += 1
+        });
         moved.map(|()| Outcome::Uploaded(size))
     }
 
@@ -96,27 +112,37 @@ impl Pass {
             id => id?,
         };
         let is_kept = entry.record.due_ms == KEPT_MS;
-        self.kept.fetch_add((is_kept && id != self.current()).into(), Relaxed);
+        self.kept
+            .fetch_add((is_kept && id != self.current()).into(), Relaxed);
         if id == self.current() || is_kept || !self.purges || !self.ids.contains(&id) {
             self.count(id, |key| key.removed_versions += 1);
             return Ok(Outcome::Unchanged);
         }
         let (bucket, name) = self.job.remote.object(&name)?;
-        Ok(self.job.client.purge(bucket, vec![(name, entry.version)]).await.map(|()| Outcome::Removed)?)
+        Ok(self
+            .job
+            .client
+            .purge(bucket, vec![(name, entry.version)])
+            .await
+            .map(|()| Outcome::Removed)?)
     }
 
     async fn run(self: &Arc<Self>, workers: &mut Workers) -> Result<(), Failure> {
         let mut objects = Objects::new(&self.job);
         while let Some((name, object)) = objects.next().await? {
             workers
-                .start(name, Some(object.size), |name, _| self.clone().object(name, object.file, object.size))
+                .start(name, Some(object.size), |name, _| {
+                    self.clone().object(name, object.file, object.size)
+                })
                 .await?;
         }
         workers.finish().await?;
         let mut versions = Versions::new(&self.job, ALL_VERSIONS);
         while let Some((name, entry)) = versions.next().await? {
             workers
-                .start(name, Some(entry.record.object.size), |name, _| self.clone().version(name, entry))
+                .start(name, Some(entry.record.object.size), |name, _| {
+                    self.clone().version(name, entry)
+                })
                 .await?;
         }
         Ok(())
@@ -133,22 +159,29 @@ async fn keys(job: &Job) -> Result<SealKeys, Failure> {
             .ok_or_else(|| Failure::usage(format!("bucket {bucket} is not sealed")))
     };
     if !job.dry_run && !job.client.supports_attributes().await? {
-        return Err(
-            Failure::check("unsupported", "this needs feature level 7").hint("run `wmall upgrade finalize`")
-        );
+        return Err(Failure::check("unsupported", "this needs feature level 7")
+            .hint("run `wmall upgrade finalize`"));
     }
     if !job.dry_run && !read().await?.binds() {
-        job.client.change_keyring(bucket, KeyringChange::Rotate(Vec::new())).await?;
+        job.client
+            .change_keyring(bucket, KeyringChange::Rotate(Vec::new()))
+            .await?;
     }
     read().await
 }
 
 pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<(), Failure> {
-    let remote = Remote { bucket: args.bucket.clone(), prefix: String::new() };
+    let remote = Remote {
+        bucket: args.bucket.clone(),
+        prefix: String::new(),
+    };
     let mut job = Job::new(context.connect().await?, PathBuf::new(), remote);
     job.dry_run = args.dry_run;
     if !args.dry_run
-        && matches!(job.client.versioning(args.bucket.clone()).await?, Versioning::Locking(Some(_)))
+        && matches!(
+            job.client.versioning(args.bucket.clone()).await?,
+            Versioning::Locking(Some(_))
+        )
     {
         return Err(Failure::check(
             "locked",
@@ -169,18 +202,39 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         counts: Mutex::default(),
     });
     let report = Report::new(context.format, false, context.quiet);
-    let (summary, ended) = super::run(&pass.job, report, async |workers| pass.run(workers).await).await?;
+    let (summary, ended) =
+        super::run(&pass.job, report, async |workers| pass.run(workers).await).await?;
     ended?;
-    let counts = pass.counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let shown = Reencrypted { current_key: to_hex(&pass.current()), keys: counts, summary };
+    let counts = pass
+        .counts
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone();
+    let shown = Reencrypted {
+        current_key: to_hex(&pass.current()),
+        keys: counts,
+        summary,
+    };
     context.format.print(&shown, |shown| {
         let row = |(id, key): (&String, &KeyUse)| {
-            let state = if *id == shown.current_key { "current" } else { "earlier" };
-            vec![id.clone(), state.into(), key.objects.to_string(), key.removed_versions.to_string()]
+            let state = if *id == shown.current_key {
+                "current"
+            } else {
+                "earlier"
+            };
+            vec![
+                id.clone(),
+                state.into(),
+                key.objects.to_string(),
+                key.removed_versions.to_string(),
+            ]
         };
         format!(
             "{}\n\n{}",
-            table(&["key", "", "objects", "removed versions"], shown.keys.iter().map(row)),
+            table(
+                &["key", "", "objects", "removed versions"],
+                shown.keys.iter().map(row)
+            ),
             shown.summary.text()
         )
     })?;
@@ -189,8 +243,11 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
     if kept > 0 {
         let what = format!("{kept} noncurrent versions keep an earlier key until they are deleted");
         if args.strict && !keys.is_strict() {
-            return Err(Failure::check("unsafe", format!("{what}, and --strict could make them unreadable"))
-                .hint("delete them first, with a lifecycle rule or `wmall rm -r --removed`"));
+            return Err(Failure::check(
+                "unsafe",
+                format!("{what}, and --strict could make them unreadable"),
+            )
+            .hint("delete them first, with a lifecycle rule or `wmall rm -r --removed`"));
         }
         eprintln!("warning: {what}");
     } else if !args.dry_run && shown.keys.keys().any(|id| *id != shown.current_key) {
@@ -202,7 +259,10 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         context.confirm("take a new metadata backup, because earlier ones list only the old files");
     }
     if args.strict && !keys.is_strict() {
-        pass.job.client.change_keyring(&args.bucket, KeyringChange::RequireBinding).await?;
+        pass.job
+            .client
+            .change_keyring(&args.bucket, KeyringChange::RequireBinding)
+            .await?;
     }
     pass.job.client.close().await;
     Ok(())

@@ -26,7 +26,11 @@ pub(super) enum Limit {
 impl Limit {
     pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
         let limit = match text.strip_suffix('%') {
-            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(Self::Percent),
+            Some(percent) => percent
+                .parse()
+                .ok()
+                .filter(|percent| *percent <= 100)
+                .map(Self::Percent),
             None => text.parse().ok().map(Self::Files),
         };
         limit.ok_or("give a number of files, or a share from 0% to 100%")
@@ -58,16 +62,25 @@ impl Removals {
         let mut has_content = false;
         // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
         let mut unknown = Parents::default();
-        while let Some(Pair { name, local, remote }) = comparison.next().await? {
-            plan.total +=
-                u64::from(if direction == Direction::Upload { remote.is_some() } else { local.is_some() });
+        while let Some(Pair {
+            name,
+            local,
+            remote,
+        }) = comparison.next().await?
+        {
+            plan.total += u64::from(if direction == Direction::Upload {
+                remote.is_some()
+            } else {
+                local.is_some()
+            });
             match (direction, local, remote) {
                 (_, Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
                 (Direction::Upload, Some(Local::File(stamp)), _) => has_content |= stamp.size > 0,
                 (Direction::Upload, Some(_), _) => unknown.add(&name),
                 (Direction::Upload, None, _) if unknown.above(&name).is_some() => {}
                 (Direction::Download, _, Some(object)) => has_content |= object.size > 0,
-                (Direction::Upload, None, _) | (Direction::Download, Some(Local::File(_)), None) => {
+                (Direction::Upload, None, _)
+                | (Direction::Download, Some(Local::File(_)), None) => {
                     plan.names.insert(plan.hasher.hash_one(name.as_str()));
                 }
                 (Direction::Download, _, None) => {}
@@ -92,8 +105,9 @@ impl Removals {
             "--delete would remove {count} of {} files, but the limit is {allowed}; nothing was removed",
             self.total
         );
-        Err(Failure::refused(reason)
-            .hint(format!("check that every disk is mounted; if this is intended, use --max-delete {count}")))
+        Err(Failure::refused(reason).hint(format!(
+            "check that every disk is mounted; if this is intended, use --max-delete {count}"
+        )))
     }
 
     pub(super) fn is_empty(&self) -> bool {

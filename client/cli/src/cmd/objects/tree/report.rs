@@ -86,9 +86,22 @@ pub(crate) struct FileProblem {
 
 impl FileProblem {
     fn line(&self) -> String {
-        let Self { name, code, reason, hint } = self;
-        let verdict = if code == "skipped" { code.clone() } else { format!("failed[{code}]") };
-        let hint = if hint.is_empty() { String::new() } else { format!(" (try: {hint})") };
+        let Self {
+            name,
+            code,
+            reason,
+            hint,
+        } = self;
+        let verdict = if code == "skipped" {
+            code.clone()
+        } else {
+            format!("failed[{code}]")
+        };
+        let hint = if hint.is_empty() {
+            String::new()
+        } else {
+            format!(" (try: {hint})")
+        };
         format!("{verdict} {name:?}: {reason}{hint}")
     }
 }
@@ -129,9 +142,19 @@ struct State {
 impl Report {
     pub(super) fn new(format: Format, dry_run: bool, quiet: bool) -> Arc<Self> {
         let plan = dry_run.then(|| (Listing::new(format, &["action", "name"]), Vec::new()));
-        let (bar, state) =
-            (Shown::new("", 0, true, quiet || dry_run), Mutex::new(State { plan, ..State::default() }));
-        Arc::new(Self { bar, state, files_done: AtomicU64::new(0), files_total: AtomicU64::new(0) })
+        let (bar, state) = (
+            Shown::new("", 0, true, quiet || dry_run),
+            Mutex::new(State {
+                plan,
+                ..State::default()
+            }),
+        );
+        Arc::new(Self {
+            bar,
+            state,
+            files_done: AtomicU64::new(0),
+            files_total: AtomicU64::new(0),
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -151,17 +174,20 @@ impl Report {
     pub(super) fn meter(self: &Arc<Self>) -> Progress {
         let (report, reached) = (self.clone(), AtomicU64::new(0));
         Arc::new(move |bytes| {
-            report.bar.advance(bytes.saturating_sub(reached.fetch_max(bytes, Ordering::Relaxed)))
+            report
+                .bar
+                .advance(bytes.saturating_sub(reached.fetch_max(bytes, Ordering::Relaxed)))
         })
     }
 
     /// Counts a finished file in the progress bar.
     pub(super) fn count_file(&self) {
         let done = self.files_done.fetch_add(1, Ordering::Relaxed) + 1;
-        self.bar.set_message(match self.files_total.load(Ordering::Relaxed) {
-            0 => format!("{done} files"),
-            total => format!("{done}/{} files", total.max(done)),
-        });
+        self.bar
+            .set_message(match self.files_total.load(Ordering::Relaxed) {
+                0 => format!("{done} files"),
+                total => format!("{done}/{} files", total.max(done)),
+            });
     }
 
     pub(super) fn record(&self, name: String, outcome: Result<Outcome, Failure>) {
@@ -228,7 +254,11 @@ impl Report {
     }
 
     fn list(&self, listed: &mut Vec<FileProblem>, problem: FileProblem) {
-        if listed.len() < MAX_LISTED { listed.push(problem) } else { self.bar.note(&problem.line()) }
+        if listed.len() < MAX_LISTED {
+            listed.push(problem)
+        } else {
+            self.bar.note(&problem.line())
+        }
     }
 
     /// Decides whether `--delete` may remove anything, after all files were copied.
@@ -266,7 +296,9 @@ impl Report {
     /// Ends the progress bar and the output of a dry run, and returns the summary.
     pub(super) fn finish(&self) -> Result<TransferSummary, Failure> {
         self.bar.clear();
-        let State { mut summary, plan, .. } = std::mem::take(&mut *self.state());
+        let State {
+            mut summary, plan, ..
+        } = std::mem::take(&mut *self.state());
         if let Some((mut listing, mut changes)) = plan {
             print_changes(&mut listing, &mut changes)?;
             listing.end()?;
@@ -288,7 +320,9 @@ impl State {
 fn print_changes(listing: &mut Listing, changes: &mut Vec<PlannedChange>) -> Result<(), Failure> {
     changes.sort_by(|a, b| a.name.cmp(&b.name));
 
-    listing.page(&std::mem::take(changes), |change| vec![change.action.into(), printable(&change.name)])
+    listing.page(&std::mem::take(changes), |change| {
+        vec![change.action.into(), printable(&change.name)]
+    })
 }
 
 impl TransferSummary {
@@ -298,7 +332,11 @@ impl TransferSummary {
 
     /// Returns the names and codes of the skipped and failed files. A reason may differ in every pass.
     pub(super) fn problems(&self) -> Vec<(String, String)> {
-        self.skips.iter().chain(&self.failures).map(|file| (file.name.clone(), file.code.clone())).collect()
+        self.skips
+            .iter()
+            .chain(&self.failures)
+            .map(|file| (file.name.clone(), file.code.clone()))
+            .collect()
     }
 
     pub(super) fn text(&self) -> String {
@@ -316,12 +354,20 @@ impl TransferSummary {
             .filter(|(count, _)| *count > 0)
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
-        let totals = if totals.is_empty() { "there are no files".into() } else { totals.join(", ") };
+        let totals = if totals.is_empty() {
+            "there are no files".into()
+        } else {
+            totals.join(", ")
+        };
         self.skips
             .iter()
             .chain(&self.failures)
             .map(FileProblem::line)
-            .chain(self.undo.iter().map(|undo| format!("to undo the removals: {undo}")))
+            .chain(
+                self.undo
+                    .iter()
+                    .map(|undo| format!("to undo the removals: {undo}")),
+            )
             .chain([totals])
             .collect::<Vec<_>>()
             .join("\n")
@@ -346,7 +392,10 @@ impl TransferSummary {
         if self.failed == 0 {
             return Ok(());
         }
-        Err(Failure::check("files_failed", format!("files that failed: {}", self.failed))
-            .hint("the summary gives each file's error; fix the causes and run the command again"))
+        Err(Failure::check(
+            "files_failed",
+            format!("files that failed: {}", self.failed),
+        )
+        .hint("the summary gives each file's error; fix the causes and run the command again"))
     }
 }

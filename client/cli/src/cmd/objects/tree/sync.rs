@@ -63,21 +63,36 @@ pub(crate) struct SyncArgs {
 pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failure> {
     // A missing directory, as after a failed mount, would reverse a guess. That is too dangerous with `--delete`.
     let is_directory = |path: &OsStr| Path::new(path).is_dir();
-    let (direction, directory, remote) =
-        sides(&args.source, &args.dest, (!args.delete).then_some(is_directory))?;
+    let (direction, directory, remote) = sides(
+        &args.source,
+        &args.dest,
+        (!args.delete).then_some(is_directory),
+    )?;
     if direction == Direction::Upload {
         check_source(&directory)?;
         remote.check_for_upload()?;
     } else if args.min_age.is_some() || args.purge_grown {
-        return Err(Failure::usage("--min-age and --purge-grown apply only to uploads"));
+        return Err(Failure::usage(
+            "--min-age and --purge-grown apply only to uploads",
+        ));
     }
-    let chunk_size = args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX));
-    let options = PutOptions { chunk_size, ack: args.ack.into(), ..PutOptions::default() };
+    let chunk_size = args
+        .chunk_size
+        .map(|n| u32::try_from(n).unwrap_or(u32::MAX));
+    let options = PutOptions {
+        chunk_size,
+        ack: args.ack.into(),
+        ..PutOptions::default()
+    };
     let mut job = upload_job(context, directory, remote, options).await?;
-    (job.filter, job.dry_run, job.matches) = (args.filter, args.dry_run, args.watch.then(Matches::default));
+    (job.filter, job.dry_run, job.matches) =
+        (args.filter, args.dry_run, args.watch.then(Matches::default));
     if args.purge_grown && !args.dry_run {
         // An empty purge checks the scope.
-        let allowed = job.client.purge(job.remote.bucket.clone(), Vec::new()).await;
+        let allowed = job
+            .client
+            .purge(job.remote.bucket.clone(), Vec::new())
+            .await;
         allowed.map_err(|error| {
             Failure::from(error).hint("--purge-grown needs the admin scope; nothing was copied")
         })?;
@@ -85,12 +100,24 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     job.markers = args.markers;
     job.min_age = args.min_age;
     job.purges_grown = args.purge_grown;
-    let delete = args.delete.then(|| args.max_delete.unwrap_or(Limit::Default));
+    let delete = args
+        .delete
+        .then(|| args.max_delete.unwrap_or(Limit::Default));
     let job = Arc::new(job);
     if args.watch {
-        return watch(context, &job, direction, delete, args.interval.max(MIN_INTERVAL)).await;
+        return watch(
+            context,
+            &job,
+            direction,
+            delete,
+            args.interval.max(MIN_INTERVAL),
+        )
+        .await;
     }
-    run_once(context, &job, async |workers| pass(&job, workers, direction, delete).await).await
+    run_once(context, &job, async |workers| {
+        pass(&job, workers, direction, delete).await
+    })
+    .await
 }
 
 /// Decides which argument is the directory: the one that cannot be `BUCKET/PREFIX/`, or else, if
@@ -100,15 +127,18 @@ fn sides(
     dest: &OsStr,
     is_directory: Option<impl Fn(&OsStr) -> bool>,
 ) -> Result<(Direction, PathBuf, Remote), Failure> {
-    if let Some(url) =
-        [source, dest].iter().filter_map(|side| side.to_str()).find(|side| side.starts_with("s3://"))
+    if let Some(url) = [source, dest]
+        .iter()
+        .filter_map(|side| side.to_str())
+        .find(|side| side.starts_with("s3://"))
     {
         Remote::parse(url)?;
     }
     let remote = |side: &OsStr| side.to_str().and_then(|text| Remote::parse(text).ok());
     let unclear = |why: &str| {
-        Failure::usage(format!("cannot tell the directory from the bucket: {why}"))
-            .hint("write the directory as ./DIR or /DIR, and the other side as BUCKET/PREFIX/ or BUCKET/")
+        Failure::usage(format!("cannot tell the directory from the bucket: {why}")).hint(
+            "write the directory as ./DIR or /DIR, and the other side as BUCKET/PREFIX/ or BUCKET/",
+        )
     };
     let (from, to) = match (remote(source), remote(dest)) {
         (Some(from), Some(to)) => {
@@ -151,15 +181,21 @@ async fn watch(
         if summary.has_changes() || failures.as_ref() != Some(&summary.problems()) {
             summary.print(context, false)?;
         }
-        let reason = ended.as_ref().err().map(|failure| failure.reason().to_string());
+        let reason = ended
+            .as_ref()
+            .err()
+            .map(|failure| failure.reason().to_string());
         match ended {
             Err(failure) if error != reason => drop(failure.report(context.format)),
             Ok(()) if error.is_some() => context.confirm("synchronising works again"),
             _ => {}
         }
         // Scanning a large directory in which nothing changes takes at most half of the time.
-        let idle_pass =
-            if summary.has_changes() || reason.is_some() { Duration::ZERO } else { begun.elapsed() };
+        let idle_pass = if summary.has_changes() || reason.is_some() {
+            Duration::ZERO
+        } else {
+            begun.elapsed()
+        };
         (failures, error) = (Some(summary.problems()), reason);
         tokio::time::sleep(interval.max(idle_pass)).await;
     }
@@ -173,13 +209,33 @@ mod tests {
     fn an_ambiguous_direction_is_rejected() {
         let direction = |source: &str, dest: &str| {
             let exists = |path: &OsStr| path.to_str().unwrap().starts_with("here");
-            sides(source.as_ref(), dest.as_ref(), Some(exists)).map(|(direction, ..)| direction).ok()
+            sides(source.as_ref(), dest.as_ref(), Some(exists))
+                .map(|(direction, ..)| direction)
+                .ok()
         };
-        for (directory, remote) in [("./d", "b/"), ("/d/e", "here/p"), ("d", "b/p/"), ("here/d/", "b/p")] {
-            assert_eq!(direction(directory, remote), Some(Direction::Upload), "{directory}");
-            assert_eq!(direction(remote, directory), Some(Direction::Download), "{directory}");
+        for (directory, remote) in [
+            ("./d", "b/"),
+            ("/d/e", "here/p"),
+            ("d", "b/p/"),
+            ("here/d/", "b/p"),
+        ] {
+            assert_eq!(
+                direction(directory, remote),
+                Some(Direction::Upload),
+                "{directory}"
+            );
+            assert_eq!(
+                direction(remote, directory),
+                Some(Direction::Download),
+                "{directory}"
+            );
         }
-        for (source, dest) in [("a/", "b/"), ("here/a", "here/b"), ("./a", "b"), ("/a", "/b")] {
+        for (source, dest) in [
+            ("a/", "b/"),
+            ("here/a", "here/b"),
+            ("./a", "b"),
+            ("/a", "/b"),
+        ] {
             assert_eq!(direction(source, dest), None, "{source} {dest}");
         }
     }

@@ -27,15 +27,29 @@ pub(super) struct Unfinished {
 fn open_for_writing() -> HashSet<PathBuf> {
     let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
     let descriptors = list("/proc".into()).flat_map(|process| list(process.path().join("fd")));
-    let writable =
-        descriptors.filter(|link| link.metadata().is_ok_and(|link| link.permissions().mode() & 0o200 != 0));
-    writable.filter_map(|link| fs::read_link(link.path()).ok()).collect()
+    let writable = descriptors.filter(|link| {
+        link.metadata()
+            .is_ok_and(|link| link.permissions().mode() & 0o200 != 0)
+    });
+    writable
+        .filter_map(|link| fs::read_link(link.path()).ok())
+        .collect()
 }
 
 impl Unfinished {
     pub(super) async fn of(job: &Job) -> Result<Self, Failure> {
-        let is_retained = job.client.bucket(job.remote.bucket.clone()).await?.rules.retention_ms > 0;
-        let default = if is_retained && job.matches.is_some() { RETAINED_MIN_AGE } else { Duration::ZERO };
+        let is_retained = job
+            .client
+            .bucket(job.remote.bucket.clone())
+            .await?
+            .rules
+            .retention_ms
+            > 0;
+        let default = if is_retained && job.matches.is_some() {
+            RETAINED_MIN_AGE
+        } else {
+            Duration::ZERO
+        };
         Ok(Self {
             min_age: job.min_age.unwrap_or(default),
             is_retained,
@@ -59,8 +73,14 @@ impl Unfinished {
         }
         let mut written = self.written.lock().await;
         // A file that changed after the last listing may have a new writer.
-        if written.as_ref().is_none_or(|(at, _)| stamp.age() <= at.elapsed()) {
-            *written = job.blocking(|| Ok((std::time::Instant::now(), open_for_writing()))).await.ok();
+        if written
+            .as_ref()
+            .is_none_or(|(at, _)| stamp.age() <= at.elapsed())
+        {
+            *written = job
+                .blocking(|| Ok((std::time::Instant::now(), open_for_writing())))
+                .await
+                .ok();
         }
         written.as_ref()?.1.contains(&path.canonicalize().ok()?).then(|| {
             Err(Failure::check(

@@ -24,17 +24,30 @@ const ATTEMPTS: u32 = 3;
 
 /// Uploads the new and changed files. Then removes the planned objects, so that a renamed
 /// file is never absent under both names.
-pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Removals) -> Result<(), Failure> {
+pub(super) async fn pass(
+    job: &Arc<Job>,
+    workers: &mut Workers,
+    removals: &Removals,
+) -> Result<(), Failure> {
     let unfinished = Arc::new(Unfinished::of(job).await?);
     let mut comparison = Comparison::new(job);
-    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+    while let Some(Pair {
+        name,
+        local,
+        remote,
+    }) = comparison.next().await?
+    {
         match local {
             None => {}
             Some(Local::Special(_)) if !job.filter.selects(&name) => {}
-            Some(Local::Special(reason)) => workers.report.record(name, Ok(Outcome::Skipped(reason))),
+            Some(Local::Special(reason)) => {
+                workers.report.record(name, Ok(Outcome::Skipped(reason)))
+            }
             Some(Local::Failed(failure)) => workers.report.record(name, Err(failure)),
             Some(Local::File(stamp)) => {
-                let work = |name, meter| update(job.clone(), unfinished.clone(), name, stamp, remote, meter);
+                let work = |name, meter| {
+                    update(job.clone(), unfinished.clone(), name, stamp, remote, meter)
+                };
                 workers.start(name, Some(stamp.size), work).await?;
             }
         }
@@ -45,11 +58,20 @@ pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Remov
     }
     workers.report.allow_removals()?;
     let mut comparison = Comparison::new(job);
-    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+    while let Some(Pair {
+        name,
+        local,
+        remote,
+    }) = comparison.next().await?
+    {
         match (local, remote) {
             (Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
             (None, Some(object)) if removals.includes(&name) => {
-                workers.start(name, None, |name, _| remove(job.clone(), name, object, false)).await?;
+                workers
+                    .start(name, None, |name, _| {
+                        remove(job.clone(), name, object, false)
+                    })
+                    .await?;
             }
             _ => {}
         }
@@ -68,9 +90,21 @@ pub(super) async fn remove(
     if job.dry_run {
         return Ok(Outcome::Removed);
     }
-    match job.client.remove(bucket, name, Condition::Match(object.file), purge).await {
-        Err(error) if error.code() == ErrorCode::NotFound => Ok(Outcome::Skipped("it was removed meanwhile")),
-        removed => Ok(removed.map(|()| if purge { Outcome::Removed } else { Outcome::Trashed })?),
+    match job
+        .client
+        .remove(bucket, name, Condition::Match(object.file), purge)
+        .await
+    {
+        Err(error) if error.code() == ErrorCode::NotFound => {
+            Ok(Outcome::Skipped("it was removed meanwhile"))
+        }
+        removed => Ok(removed.map(|()| {
+            if purge {
+                Outcome::Removed
+            } else {
+                Outcome::Trashed
+            }
+        })?),
     }
 }
 
@@ -85,7 +119,9 @@ async fn update(
     let mut chunk_size = job.put.chunk_size;
     if let Some(object) = &remote {
         let renews_key = job.renews_key && !unfinished.is_retained;
-        if job.is_same(&name, stamp, object).await? && !(renews_key && job.has_earlier_key(object).await?) {
+        if job.is_same(&name, stamp, object).await?
+            && !(renews_key && job.has_earlier_key(object).await?)
+        {
             return Ok(Outcome::Unchanged);
         }
         // Two versions share chunks only if they have the same chunk size.
@@ -94,7 +130,12 @@ async fn update(
         }
     }
     let object = Some(job.remote.object(&name)?);
-    let options = PutOptions { object, chunk_size, progress: Some(meter), ..job.put.clone() };
+    let options = PutOptions {
+        object,
+        chunk_size,
+        progress: Some(meter),
+        ..job.put.clone()
+    };
     let outcome = upload(&job, &unfinished, job.directory.join(&name), stamp, options).await?;
     if let (Outcome::Uploaded(size), Some(old)) = (&outcome, remote)
         && job.purges_grown
@@ -103,7 +144,9 @@ async fn update(
         && job.starts_with(&name, &old).await?
     {
         let (bucket, name) = job.remote.object(&name)?;
-        job.client.purge_versions_of(&bucket, &name, Some(old.file)).await?;
+        job.client
+            .purge_versions_of(&bucket, &name, Some(old.file))
+            .await?;
     }
     Ok(outcome)
 }
@@ -151,11 +194,23 @@ pub(super) async fn upload(
 }
 
 /// Uploads the file, and commits it only if it still matches `stamp` after it was read.
-async fn attempt(job: &Job, path: &Path, stamp: Stamp, mut options: PutOptions) -> Result<(), ClientError> {
+async fn attempt(
+    job: &Job,
+    path: &Path,
+    stamp: Stamp,
+    mut options: PutOptions,
+) -> Result<(), ClientError> {
     let path = path.to_path_buf();
     if stamp.size <= SMALL_BYTES {
-        let read = job.blocking(move || content::read_stable(&path, stamp)).await.map_err(unreadable)?;
-        return job.client.put(&mut &read.ok_or_else(changed)?[..], &options).await.map(drop);
+        let read = job
+            .blocking(move || content::read_stable(&path, stamp))
+            .await
+            .map_err(unreadable)?;
+        return job
+            .client
+            .put(&mut &read.ok_or_else(changed)?[..], &options)
+            .await
+            .map(drop);
     }
     let chunk_size = options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
     let keys = job.client.seal_keys(&job.remote.bucket).await?;
@@ -165,23 +220,45 @@ async fn attempt(job: &Job, path: &Path, stamp: Stamp, mut options: PutOptions) 
             return Ok(None);
         }
         // The stamp of a recently changed file may miss a write, so two reads must give the same CID.
-        let expected =
-            if stamp.is_recent() { content::cid(&file, stamp.size, chunk_size, keys)? } else { None };
+        let expected = if stamp.is_recent() {
+            content::cid(&file, stamp.size, chunk_size, keys)?
+        } else {
+            None
+        };
         Ok(Some((file.try_clone()?, file, expected)))
     };
-    let (handle, file, expected) = job.blocking(opening).await.map_err(unreadable)?.ok_or_else(changed)?;
+    let (handle, file, expected) = job
+        .blocking(opening)
+        .await
+        .map_err(unreadable)?
+        .ok_or_else(changed)?;
     options.before_commit = Some(Arc::new(move |cid, size| {
         let same = size == stamp.size && expected.is_none_or(|expected| expected == cid);
-        if same && stamp.still_describes(&handle).map_err(unreadable)? { Ok(()) } else { Err(changed()) }
+        if same && stamp.still_describes(&handle).map_err(unreadable)? {
+            Ok(())
+        } else {
+            Err(changed())
+        }
     }));
-    job.client.put_seekable(&mut tokio::fs::File::from_std(file), &options).await.map(drop)
+    job.client
+        .put_seekable(&mut tokio::fs::File::from_std(file), &options)
+        .await
+        .map(drop)
 }
 
 fn unreadable(source: io::Error) -> ClientError {
-    ClientError::Local { what: "reading the input", source }
+    ClientError::Local {
+        what: "reading the input",
+        source,
+    }
 }
 
 fn changed() -> ClientError {
-    let error = RpcError::new(ErrorCode::Changed, "the file keeps changing, so it was not stored");
-    error.hint("run again when nothing writes to it; `wmall sync --watch` does so by itself").into()
+    let error = RpcError::new(
+        ErrorCode::Changed,
+        "the file keeps changing, so it was not stored",
+    );
+    error
+        .hint("run again when nothing writes to it; `wmall sync --watch` does so by itself")
+        .into()
 }

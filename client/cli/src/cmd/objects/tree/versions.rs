@@ -17,7 +17,11 @@ pub(crate) const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
 /// Returns a number that grows with the time of a version's removal. With versioning, its own number is the time of its write,
 /// in microseconds.
 fn removal_number(entry: &TrashEntry) -> u64 {
-    if entry.record.due_ms == KEPT_MS { entry.record.removed_ms * 1000 } else { entry.version }
+    if entry.record.due_ms == KEPT_MS {
+        entry.record.removed_ms * 1000
+    } else {
+        entry.version
+    }
 }
 
 /// The removed versions in a range, sorted by name and then by age.
@@ -31,14 +35,23 @@ pub(super) struct Versions<'a> {
 
 impl<'a> Versions<'a> {
     pub(super) fn new(job: &'a Job, range: RangeInclusive<u64>) -> Self {
-        Self { job, range, page: VecDeque::new(), after: None, more: true }
+        Self {
+            job,
+            range,
+            page: VecDeque::new(),
+            after: None,
+            more: true,
+        }
     }
 
     pub(super) async fn peek(&mut self) -> Result<Option<&TrashEntry>, Failure> {
         let Remote { bucket, prefix } = &self.job.remote;
         while self.page.is_empty() && self.more {
-            let (page, more) =
-                self.job.client.trash(bucket.clone(), prefix.clone(), self.after.take(), 1000).await?;
+            let (page, more) = self
+                .job
+                .client
+                .trash(bucket.clone(), prefix.clone(), self.after.take(), 1000)
+                .await?;
             self.after = page.last().map(|last| (last.name.clone(), last.version));
             self.more = more && self.after.is_some();
             self.page.extend(page.into_iter().filter(|entry| {
@@ -51,18 +64,33 @@ impl<'a> Versions<'a> {
     /// Returns the next version, with its name below the prefix.
     pub(super) async fn next(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
         self.peek().await?;
-        let below =
-            |entry: &TrashEntry| entry.name.as_str().strip_prefix(&self.job.remote.prefix).map(String::from);
-        Ok(self.page.pop_front().map(|entry| (below(&entry).unwrap_or_default(), entry)))
+        let below = |entry: &TrashEntry| {
+            entry
+                .name
+                .as_str()
+                .strip_prefix(&self.job.remote.prefix)
+                .map(String::from)
+        };
+        Ok(self
+            .page
+            .pop_front()
+            .map(|entry| (below(&entry).unwrap_or_default(), entry)))
     }
 
     /// Returns the version of the next name that was removed last.
     async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
-        let Some((name, mut newest)) = self.next().await? else { return Ok(None) };
-        while self.peek().await?.is_some_and(|later| later.name == newest.name)
+        let Some((name, mut newest)) = self.next().await? else {
+            return Ok(None);
+        };
+        while self
+            .peek()
+            .await?
+            .is_some_and(|later| later.name == newest.name)
             && let Some(later) = self.page.pop_front()
         {
-            if newest.record.due_ms != KEPT_MS || later.record.removed_ms >= newest.record.removed_ms {
+            if newest.record.due_ms != KEPT_MS
+                || later.record.removed_ms >= newest.record.removed_ms
+            {
                 newest = later;
             }
         }
@@ -76,28 +104,49 @@ pub(super) async fn restore_all(
     workers: &mut Workers,
 ) -> Result<(), Failure> {
     while let Some((name, entry)) = versions.next_newest().await? {
-        workers.start(name, Some(0), |name, _| restore(job.clone(), name, entry)).await?;
+        workers
+            .start(name, Some(0), |name, _| restore(job.clone(), name, entry))
+            .await?;
     }
     Ok(())
 }
 
 async fn restore(job: Arc<Job>, name: String, entry: TrashEntry) -> Result<Outcome, Failure> {
     if job.dry_run {
-        return Ok(job.chunk_size_of(&name).await?.map_or(Outcome::Restored, |_| Outcome::Unchanged));
+        return Ok(job
+            .chunk_size_of(&name)
+            .await?
+            .map_or(Outcome::Restored, |_| Outcome::Unchanged));
     }
-    match job.client.restore(job.remote.bucket.clone(), entry.name, Some(entry.version)).await {
+    match job
+        .client
+        .restore(job.remote.bucket.clone(), entry.name, Some(entry.version))
+        .await
+    {
         Err(error) if error.code() == ErrorCode::AlreadyExists => Ok(Outcome::Unchanged),
         restored => Ok(restored.map(|()| Outcome::Restored)?),
     }
 }
 
-pub(super) async fn purge_all(job: &Job, mut versions: Versions<'_>, report: &Report) -> Result<(), Failure> {
+pub(super) async fn purge_all(
+    job: &Job,
+    mut versions: Versions<'_>,
+    report: &Report,
+) -> Result<(), Failure> {
     let purge = async |list| {
-        if job.dry_run { Ok(()) } else { job.client.purge(job.remote.bucket.clone(), list).await }
+        if job.dry_run {
+            Ok(())
+        } else {
+            job.client.purge(job.remote.bucket.clone(), list).await
+        }
     };
     while versions.peek().await?.is_some() {
         let has_locks = match purge(
-            versions.page.iter().map(|entry| (entry.name.clone(), entry.version)).collect(),
+            versions
+                .page
+                .iter()
+                .map(|entry| (entry.name.clone(), entry.version))
+                .collect(),
         )
         .await
         {
@@ -107,8 +156,15 @@ pub(super) async fn purge_all(job: &Job, mut versions: Versions<'_>, report: &Re
         while !versions.page.is_empty()
             && let Some((name, entry)) = versions.next().await?
         {
-            let purged = if has_locks { purge(vec![(entry.name, entry.version)]).await } else { Ok(()) };
-            report.record(name, purged.map(|()| Outcome::Removed).map_err(Failure::from));
+            let purged = if has_locks {
+                purge(vec![(entry.name, entry.version)]).await
+            } else {
+                Ok(())
+            };
+            report.record(
+                name,
+                purged.map(|()| Outcome::Removed).map_err(Failure::from),
+            );
         }
     }
     Ok(())

@@ -31,19 +31,29 @@ pub(super) struct Walk<'a> {
 }
 
 fn identity(directory: &Path) -> Option<(u64, u64)> {
-    std::fs::metadata(directory).ok().map(|metadata| (metadata.dev(), metadata.ino()))
+    std::fs::metadata(directory)
+        .ok()
+        .map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
 impl<'a> Walk<'a> {
     pub(super) fn new(root: &'a Path, filter: &'a Filter) -> Self {
-        Self { root, identity: identity(root), filter, pending: vec![(String::new(), true)] }
+        Self {
+            root,
+            identity: identity(root),
+            filter,
+            pending: vec![(String::new(), true)],
+        }
     }
 
     fn read_directory(&mut self, directory: &str) -> io::Result<()> {
         let mut paths = Vec::new();
         for entry in std::fs::read_dir(self.root.join(directory))? {
             let entry = entry?;
-            let (name, is_directory) = (entry.file_name(), entry.file_type().is_ok_and(|kind| kind.is_dir()));
+            let (name, is_directory) = (
+                entry.file_name(),
+                entry.file_type().is_ok_and(|kind| kind.is_dir()),
+            );
             let text = name.to_string_lossy();
             // With its slash, a directory sorts where the names of its objects do.
             let path = format!("{directory}{text}{}", if is_directory { "/" } else { "" });
@@ -88,7 +98,10 @@ impl Iterator for Walk<'_> {
             let (path, is_utf8) = self.pending.pop()?;
             if !is_utf8 {
                 let failure = Failure::check("bad_name", "the name is not valid UTF-8");
-                return Some((path, Local::Failed(failure.hint("rename it, or skip it with --exclude"))));
+                return Some((
+                    path,
+                    Local::Failed(failure.hint("rename it, or skip it with --exclude")),
+                ));
             }
             let visited = self.visit(&path);
             // Without this check, a directory that was unmounted or renamed would look as if its files were deleted.
@@ -98,14 +111,22 @@ impl Iterator for Walk<'_> {
             {
                 self.pending.clear();
                 let reason = "the directory was moved or unmounted while it was being read";
-                return Some((String::new(), Local::Failed(Failure::check("local", reason))));
+                return Some((
+                    String::new(),
+                    Local::Failed(Failure::check("local", reason)),
+                ));
             }
             match visited {
                 Ok(Some(local)) => return Some((path, local)),
                 Ok(None) => {}
                 // It was removed after its directory was read.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => return Some((path, Local::Failed(Failure::local("cannot read it", &error)))),
+                Err(error) => {
+                    return Some((
+                        path,
+                        Local::Failed(Failure::local("cannot read it", &error)),
+                    ));
+                }
             }
         }
     }
@@ -124,7 +145,9 @@ mod tests {
             std::fs::write(root.path().join(name), "").unwrap();
         }
         names.sort_unstable();
-        let found: Vec<_> = Walk::new(root.path(), &Filter::default()).map(|(path, _)| path).collect();
+        let found: Vec<_> = Walk::new(root.path(), &Filter::default())
+            .map(|(path, _)| path)
+            .collect();
         assert_eq!(found, names);
     }
 
@@ -133,7 +156,9 @@ mod tests {
         let (parent, filter) = (tempfile::tempdir().unwrap(), Filter::default());
         let root = parent.path().join("root");
         std::fs::create_dir(&root).unwrap();
-        ["a", "b", "c"].iter().for_each(|name| std::fs::write(root.join(name), "").unwrap());
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|name| std::fs::write(root.join(name), "").unwrap());
         let mut walk = Walk::new(&root, &filter);
         assert!(matches!(walk.next(), Some((_, Local::File(_)))));
         std::fs::rename(&root, parent.path().join("moved")).unwrap();

@@ -17,7 +17,8 @@ macro_rules! need {
 
 const KINDS: u8 = 17;
 /// The SKU, the return period and the limit per buyer of each product.
-const GOODS: [(&str, u64, Option<i64>); 3] = [("mug", 7, None), ("pot", 0, None), ("rare", 30, Some(4))];
+const GOODS: [(&str, u64, Option<i64>); 3] =
+    [("mug", 7, None), ("pot", 0, None), ("rare", 30, Some(4))];
 const WEEK: u64 = 7 * DAY;
 /// The hash of the first history's last block. A release that changes it cannot replay existing chains.
 const GOLDEN: &str = "bdbaf737ecc80fafe30256a9b4394b204ea0a7f98be69913be1e46dcf5f534b3";
@@ -85,7 +86,9 @@ impl Model {
     fn refund(&mut self, at: usize, units: [i64; 3]) {
         let deal = &mut self.deals[at];
         let buyer = deal.buyer;
-        let value = (0..3).map(|good| units[good] * deal.prices[good]).sum::<i64>();
+        let value = (0..3)
+            .map(|good| units[good] * deal.prices[good])
+            .sum::<i64>();
         (deal.kept, deal.returning) = ([0, 1, 2].map(|good| deal.kept[good] - units[good]), [0; 3]);
         deal.escrow -= value;
         self.add(buyer, POINT, value);
@@ -98,11 +101,25 @@ impl Model {
     }
 
     fn close(&mut self, at: usize) {
-        let Deal { buyer, escrow, has_referrer, kept, .. } = self.deals[at];
+        let Deal {
+            buyer,
+            escrow,
+            has_referrer,
+            kept,
+            ..
+        } = self.deals[at];
         let commission = if has_referrer { escrow / 20 } else { 0 };
         self.add(REFERRER, POINT, commission);
         self.add(TEA, POINT, escrow - commission - escrow / 50);
-        self.add(buyer, asset(TEA), if self.is_suspended { 0 } else { escrow * EARN as i64 / 10_000 });
+        self.add(
+            buyer,
+            asset(TEA),
+            if self.is_suspended {
+                0
+            } else {
+                escrow * EARN as i64 / 10_000
+            },
+        );
         self.deals[at].escrow = 0;
         self.enter(at, if kept == [0; 3] { Returned } else { Closed }, None);
     }
@@ -112,9 +129,16 @@ impl Model {
         if let Some(since) = deal.returning_since.take() {
             deal.received = deal.received.map(|start| start + self.now - since);
         }
-        match (0..3).filter(|good| deal.kept[*good] > 0).map(|good| GOODS[good].1).max() {
+        match (0..3)
+            .filter(|good| deal.kept[*good] > 0)
+            .map(|good| GOODS[good].1)
+            .max()
+        {
             Some(days) => {
-                (deal.state, deal.deadline) = (Received, *deal.received.get_or_insert(self.now) + days * DAY)
+                (deal.state, deal.deadline) = (
+                    Received,
+                    *deal.received.get_or_insert(self.now) + days * DAY,
+                )
             }
             None => self.close(at),
         }
@@ -135,7 +159,11 @@ impl Model {
                 }
             }
         }
-        for (from, (bids, has_started)) in self.auctions.clone().into_iter().filter(|(from, _)| *from <= now)
+        for (from, (bids, has_started)) in self
+            .auctions
+            .clone()
+            .into_iter()
+            .filter(|(from, _)| *from <= now)
         {
             for (place, (who, units)) in bids.iter().enumerate() {
                 let price = bids.get(place + 1).map_or(ONE_WMALL as i64, |next| next.1);
@@ -151,8 +179,21 @@ impl Model {
         !self.is_suspended && self.stake >= STAKE as i64
     }
 
-    fn place(&mut self, Operation { who, small, amounts, .. }: Operation) -> Option<()> {
-        let rare: i64 = self.deals.iter().filter(|deal| deal.buyer == who).map(|deal| deal.kept[2]).sum();
+    fn place(
+        &mut self,
+        Operation {
+            who,
+            small,
+            amounts,
+            ..
+        }: Operation,
+    ) -> Option<()> {
+        let rare: i64 = self
+            .deals
+            .iter()
+            .filter(|deal| deal.buyer == who)
+            .map(|deal| deal.kept[2])
+            .sum();
         need!(self.is_trading() && amounts != [0; 3] && rare + amounts[2] <= GOODS[2].2?);
         need!((0..3).all(|good| amounts[good] <= self.stock[good][0]));
         let prices = self.prices;
@@ -175,7 +216,16 @@ impl Model {
         self.add(who, POINT, -escrow)
     }
 
-    fn step(&mut self, Operation { kind, order: at, small, amounts, .. }: Operation) -> Option<()> {
+    fn step(
+        &mut self,
+        Operation {
+            kind,
+            order: at,
+            small,
+            amounts,
+            ..
+        }: Operation,
+    ) -> Option<()> {
         let deal = self.deals.get(at)?.clone();
         match (kind, deal.state) {
             (1, Placed) => self.enter(at, Accepted, Some(7)),
@@ -188,12 +238,18 @@ impl Model {
             (5, Shipped) => self.receive(at),
             (6, Received) => {
                 let allowed = [0, 1, 2].map(|good| {
-                    if self.now < deal.received.unwrap() + GOODS[good].1 * DAY { deal.kept[good] } else { 0 }
+                    if self.now < deal.received.unwrap() + GOODS[good].1 * DAY {
+                        deal.kept[good]
+                    } else {
+                        0
+                    }
                 });
                 let units = amounts.map(|units| units / 2);
                 need!(deal.returns < 8 && (0..3).all(|good| units[good] <= allowed[good]));
-                (self.deals[at].returning, self.deals[at].returns) =
-                    (if units == [0; 3] { allowed } else { units }, deal.returns + 1);
+                (self.deals[at].returning, self.deals[at].returns) = (
+                    if units == [0; 3] { allowed } else { units },
+                    deal.returns + 1,
+                );
                 self.deals[at].returning_since = Some(self.now);
                 self.enter(at, Returning, Some(14));
             }
@@ -219,7 +275,13 @@ impl Model {
     }
 
     fn apply(&mut self, operation: Operation) -> Option<()> {
-        let Operation { kind, who, small, amounts, .. } = operation;
+        let Operation {
+            kind,
+            who,
+            small,
+            amounts,
+            ..
+        } = operation;
         match kind {
             0 => return self.place(operation),
             1..=11 => return self.step(operation),
@@ -229,7 +291,11 @@ impl Model {
                 self.stock[small][0] = (amounts[0] * 5 - self.stock[small][1]).max(0);
             }
             13 => {
-                self.stock[small][0] += if who == ALICE { amounts[0] * 4 + 1 } else { -amounts[0] };
+                self.stock[small][0] += if who == ALICE {
+                    amounts[0] * 4 + 1
+                } else {
+                    -amounts[0]
+                };
                 need!(self.stock[small][0] >= 0);
             }
             14 => {
@@ -241,12 +307,19 @@ impl Model {
                 let merchant = who - ALICE + TEA;
                 let units = new_bid(operation);
                 need!(merchant == NOODLE || self.is_trading());
-                let (bids, _) =
-                    self.auctions.entry((self.now + 3 * DAY) / WEEK * WEEK + 4 * DAY).or_default();
-                let before =
-                    bids.iter().position(|bid| bid.0 == merchant).map_or(0, |own| bids.remove(own).1);
+                let (bids, _) = self
+                    .auctions
+                    .entry((self.now + 3 * DAY) / WEEK * WEEK + 4 * DAY)
+                    .or_default();
+                let before = bids
+                    .iter()
+                    .position(|bid| bid.0 == merchant)
+                    .map_or(0, |own| bids.remove(own).1);
                 need!(units > before && units >= ONE_WMALL as i64);
-                bids.insert(bids.partition_point(|bid| bid.1 >= units), (merchant, units));
+                bids.insert(
+                    bids.partition_point(|bid| bid.1 >= units),
+                    (merchant, units),
+                );
                 self.add(merchant, WMALL, before - units)?;
             }
             _ => self.is_suspended = amounts[..2] == [0, 0],
@@ -255,11 +328,22 @@ impl Model {
     }
 
     fn transaction(&self, operation: Operation) -> (u8, Body) {
-        let Operation { kind, who, order: at, small, amounts } = operation;
-        let (buyer, state) = self.deals.get(at).map_or((who, Placed), |deal| (deal.buyer, deal.state));
+        let Operation {
+            kind,
+            who,
+            order: at,
+            small,
+            amounts,
+        } = operation;
+        let (buyer, state) = self
+            .deals
+            .get(at)
+            .map_or((who, Placed), |deal| (deal.buyer, deal.state));
         let lines = |of: i64| {
             Vec::from_iter(
-                (0..3).map(|good| (GOODS[good].0, (amounts[good] / of) as u32)).filter(|line| line.1 > 0),
+                (0..3)
+                    .map(|good| (GOODS[good].0, (amounts[good] / of) as u32))
+                    .filter(|line| line.1 > 0),
             )
         };
         let sku = GOODS[small].0;
@@ -275,37 +359,65 @@ impl Model {
                 );
             }
             1 => (TILL, Step::Accept),
-            2 => (TEA, Step::Reject { reason: String::new() }),
+            2 => (
+                TEA,
+                Step::Reject {
+                    reason: String::new(),
+                },
+            ),
             3 => (buyer, Step::Cancel),
             4 => (TEA, ship()),
             5 => (buyer, Step::Receive),
             6 => (buyer, send_back(&lines(2))),
             7 => (FINANCE, Step::Refund { restock: small > 0 }),
             8 => (if state == Returning { TEA } else { buyer }, object()),
-            9 => (ARBITER, ruling(amounts[0] as u64 * 9000, amounts[1] as u64 * 700)),
+            9 => (
+                ARBITER,
+                ruling(amounts[0] as u64 * 9000, amounts[1] as u64 * 700),
+            ),
             10 => (buyer, Step::Close),
             11 => (buyer, rate(sku, units as u8 + 1)),
             12 => return (FINANCE, listing(small, new_price(operation), units * 5)),
             13 => {
-                let change =
-                    if who == ALICE { StockChange::Add(units * 4 + 1) } else { StockChange::Remove(units) };
+                let change = if who == ALICE {
+                    StockChange::Add(units * 4 + 1)
+                } else {
+                    StockChange::Remove(units)
+                };
                 return (
                     TILL,
-                    Mall::Stock { merchant: account(TEA), sku: sku.into(), change, reference: String::new() }
-                        .body(),
+                    Mall::Stock {
+                        merchant: account(TEA),
+                        sku: sku.into(),
+                        change,
+                        reference: String::new(),
+                    }
+                    .body(),
                 );
             }
             14 => return (TEA, open_shop()),
             15 => {
                 return (
                     who - ALICE + TEA,
-                    bid(who - ALICE + TEA, &Target::Banner, "mug", new_bid(operation) as u64),
+                    bid(
+                        who - ALICE + TEA,
+                        &Target::Banner,
+                        "mug",
+                        new_bid(operation) as u64,
+                    ),
                 );
             }
             _ => {
                 return (
                     COUNCIL,
-                    set_status(TEA, if amounts[..2] == [0, 0] { Status::Suspended } else { Status::Active }),
+                    set_status(
+                        TEA,
+                        if amounts[..2] == [0, 0] {
+                            Status::Suspended
+                        } else {
+                            Status::Active
+                        },
+                    ),
                 );
             }
         };
@@ -314,19 +426,37 @@ impl Model {
 
     fn assert_matches(&self, chain: &Chain) {
         for (&(who, asset), units) in &self.balances {
-            assert_eq!(chain.has(who, asset) as i64, *units, "asset {asset} of {who}");
+            assert_eq!(
+                chain.has(who, asset) as i64,
+                *units,
+                "asset {asset} of {who}"
+            );
         }
-        assert_eq!(chain.escrow() as i64, self.deals.iter().map(|deal| deal.escrow).sum::<i64>());
-        assert_eq!(chain.held(&pot(17, "stakes"), POINT) as i64, self.stake + STAKE as i64);
+        assert_eq!(
+            chain.escrow() as i64,
+            self.deals.iter().map(|deal| deal.escrow).sum::<i64>()
+        );
+        assert_eq!(
+            chain.held(&pot(17, "stakes"), POINT) as i64,
+            self.stake + STAKE as i64
+        );
         for ((sku, ..), counts) in GOODS.iter().zip(self.stock) {
             let [available, reserved, sold] = counts.map(|units| units as u64);
             assert_eq!(
                 chain.stock(sku),
-                Stock { received: available + reserved + sold, available, reserved, sold }
+                Stock {
+                    received: available + reserved + sold,
+                    available,
+                    reserved,
+                    sold
+                }
             );
         }
         for (id, deal) in (1..).zip(&self.deals) {
-            let found = Reader(&chain.state).get(&mall::ORDERS, &Position(id)).unwrap().unwrap();
+            let found = Reader(&chain.state)
+                .get(&mall::ORDERS, &Position(id))
+                .unwrap()
+                .unwrap();
             assert_eq!(
                 (found.state, found.deadline_ms.unwrap_or(u64::MAX)),
                 (deal.state, deal.deadline),
@@ -347,7 +477,8 @@ fn new_bid(Operation { amounts, .. }: Operation) -> i64 {
 fn listing(good: usize, price: i64, stock: u32) -> Body {
     let (sku, days, limit) = GOODS[good];
     let mut listing = product(sku, price as u64, stock);
-    (listing.details.return_days, listing.variants[0].limit) = (days as u16, limit.map(|limit| limit as u32));
+    (listing.details.return_days, listing.variants[0].limit) =
+        (days as u16, limit.map(|limit| limit as u32));
     list(TEA, vec![listing])
 }
 
@@ -360,7 +491,9 @@ fn random_histories_match_the_model() {
     let holdings = [TEA, NOODLE, ALICE, BOB, REFERRER]
         .into_iter()
         .flat_map(|who| [POINT, WMALL, asset(TEA)].map(|asset| (who, asset)));
-    let balances = holdings.map(|(who, asset)| ((who, asset), base.has(who, asset) as i64)).collect();
+    let balances = holdings
+        .map(|(who, asset)| ((who, asset), base.has(who, asset) as i64))
+        .collect();
     let first = Model {
         stake: STAKE as i64,
         prices: [5000; 3],
@@ -373,9 +506,14 @@ fn random_histories_match_the_model() {
         let mut model = first.clone();
         for number in 0..500u64 {
             let random = *blake3::hash(&encode(&(seed, number))).as_bytes();
-            chain.now += [HOUR, DAY, 4 * DAY, 15 * DAY].get(usize::from(random[0] % 80)).unwrap_or(&0);
+            chain.now += [HOUR, DAY, 4 * DAY, 15 * DAY]
+                .get(usize::from(random[0] % 80))
+                .unwrap_or(&0);
             model.advance(chain.time() + 1);
-            let order = model.deals.len().saturating_sub(1 + usize::from(random[3] % 4));
+            let order = model
+                .deals
+                .len()
+                .saturating_sub(1 + usize::from(random[3] % 4));
             // Half of the operations suit the order's state, so that orders get far.
             let suitable: &[u8] = match model.deals.get(order).map(|deal| deal.state) {
                 Some(Placed) => &[1],
@@ -390,19 +528,37 @@ fn random_histories_match_the_model() {
             let who = ALICE + random[4] % 2;
             let small = usize::from(random[5] % 3);
             let amounts = [6, 7, 8].map(|at| i64::from(random[at] % 4));
-            let operation = Operation { kind: kind.unwrap_or(random[9] % KINDS), who, order, small, amounts };
+            let operation = Operation {
+                kind: kind.unwrap_or(random[9] % KINDS),
+                who,
+                order,
+                small,
+                amounts,
+            };
             let (sender, body) = model.transaction(operation);
             let mut next = model.clone();
             let is_accepted = next.apply(operation).is_some();
             let code = chain.code(sender, body);
-            assert_eq!(code == 0, is_accepted, "seed {seed}, step {number}, {operation:?}: code {code}");
+            assert_eq!(
+                code == 0,
+                is_accepted,
+                "seed {seed}, step {number}, {operation:?}: code {code}"
+            );
             if is_accepted {
                 model = next;
                 seen.insert(operation.kind);
             }
             model.assert_matches(&chain);
         }
-        assert!(seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN, "{}", AccountId(chain.parent.0));
+        assert!(
+            seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN,
+            "{}",
+            AccountId(chain.parent.0)
+        );
     }
-    assert_eq!(seen.len(), usize::from(KINDS), "only these operations ever succeeded: {seen:?}");
+    assert_eq!(
+        seen.len(),
+        usize::from(KINDS),
+        "only these operations ever succeeded: {seen:?}"
+    );
 }

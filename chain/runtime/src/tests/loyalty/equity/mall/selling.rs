@@ -6,7 +6,8 @@ use wmall_proofs::credential::{self, Credential, IssuerKey};
 
 use super::*;
 use crate::credentials::{
-    Act as Credentials, Enrol, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header, messages, week_of,
+    Act as Credentials, Enrol, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header,
+    messages, week_of,
 };
 use crate::growth::{Act as Growth, Campaign, Contributor, Heading, Pool};
 use crate::mall::{
@@ -17,14 +18,27 @@ use crate::mall::{
 const PROVIDER: u8 = 19;
 /// The beneficiaries of the community and marketing allocations.
 const FUNDERS: [(u8, Pool); 2] = [(12, Pool::Community), (15, Pool::Marketing)];
-const REPORT_PRICES: ReportPrices = ReportPrices { market: 1000, category: 5000, product: 20_000 };
+const REPORT_PRICES: ReportPrices = ReportPrices {
+    market: 1000,
+    category: 5000,
+    product: 20_000,
+};
 
 fn policy(policy: Policy) -> Body {
-    Mall::SetPolicy { merchant: account(TEA), policy }.body()
+    Mall::SetPolicy {
+        merchant: account(TEA),
+        policy,
+    }
+    .body()
 }
 
 fn pick_up() -> DeliveryMethod {
-    DeliveryMethod { name: "自提".into(), is_pickup: true, location: "门店".into(), ..Default::default() }
+    DeliveryMethod {
+        name: "自提".into(),
+        is_pickup: true,
+        location: "门店".into(),
+        ..Default::default()
+    }
 }
 
 fn inventory(location: &str, movement: Movement, lines: &[(&str, u32)]) -> Body {
@@ -51,11 +65,18 @@ fn buy_report(until_ms: u64, detail: Detail) -> Body {
 }
 
 fn admit_provider(is_admitted: bool) -> Body {
-    Membership::SetDataProvider { account: account(PROVIDER), is_admitted }.body()
+    Membership::SetDataProvider {
+        account: account(PROVIDER),
+        is_admitted,
+    }
+    .body()
 }
 
 fn invited_by(referrer: u8) -> Body {
-    Growth::Accept { referrer: account(referrer) }.body()
+    Growth::Accept {
+        referrer: account(referrer),
+    }
+    .body()
 }
 
 impl Chain {
@@ -65,28 +86,61 @@ impl Chain {
         chain.ok(COUNCIL, admit(PROVIDER, Role::Holder));
         chain.ok(COUNCIL, admit_provider(true));
         chain.ok(PROVIDER, Mall::OfferReports(REPORT_PRICES).body());
-        chain.ok(TEA, Mall::ShareSales { provider: Some(account(PROVIDER)) }.body());
-        let outputs = FUNDERS.map(|(who, _)| (account(who), 100_000 * ONE_WMALL)).into();
-        chain.ok(NOODLE, Act::Transfer { asset: WMALL, outputs }.body());
+        chain.ok(
+            TEA,
+            Mall::ShareSales {
+                provider: Some(account(PROVIDER)),
+            }
+            .body(),
+        );
+        let outputs = FUNDERS
+            .map(|(who, _)| (account(who), 100_000 * ONE_WMALL))
+            .into();
+        chain.ok(
+            NOODLE,
+            Act::Transfer {
+                asset: WMALL,
+                outputs,
+            }
+            .body(),
+        );
         chain
     }
 
     /// Has each of these buyers order and keep its goods, in four blocks.
     fn sell_to(&mut self, all: impl Iterator<Item = (u8, Vec<(&'static str, u32)>)>) {
         let all = Vec::from_iter(all);
-        let placed = all.iter().map(|(who, lines)| self.by(*who, order(purchase(lines)))).collect();
+        let placed = all
+            .iter()
+            .map(|(who, lines)| self.by(*who, order(purchase(lines))))
+            .collect();
         self.run(placed);
-        let id =
-            |who| self.mall::<Vec<mall::Order>>(Query::Purchases { buyer: account(who), before: None })[0].id;
+        let id = |who| {
+            self.mall::<Vec<mall::Order>>(Query::Purchases {
+                buyer: account(who),
+                before: None,
+            })[0]
+                .id
+        };
         let orders = Vec::from_iter(all.iter().map(|(who, _)| (*who, id(*who))));
         for next in [Step::Accept, ship()] {
             let first = self.by(TEA, open_shop()).unsigned;
             let steps = orders.iter().zip(first.nonce..).map(|((_, id), nonce)| {
-                signed(Unsigned { nonce, body: step(*id, next.clone()), ..first.clone() }, &[TEA])
+                signed(
+                    Unsigned {
+                        nonce,
+                        body: step(*id, next.clone()),
+                        ..first.clone()
+                    },
+                    &[TEA],
+                )
             });
             self.run(steps.collect());
         }
-        let closed = orders.iter().map(|(who, id)| self.by(*who, step(*id, Step::Close))).collect();
+        let closed = orders
+            .iter()
+            .map(|(who, id)| self.by(*who, step(*id, Step::Close)))
+            .collect();
         self.run(closed);
         self.pass(1);
     }
@@ -104,8 +158,15 @@ impl Chain {
     }
 
     fn stated(&self, who: u8, heading: Heading) -> u64 {
-        let lines = self.contributor(who).statements.into_iter().flat_map(|statement| statement.lines);
-        lines.filter(|line| line.heading == heading).map(|line| line.units).sum()
+        let lines = self
+            .contributor(who)
+            .statements
+            .into_iter()
+            .flat_map(|statement| statement.lines);
+        lines
+            .filter(|line| line.heading == heading)
+            .map(|line| line.units)
+            .sum()
     }
 }
 
@@ -114,15 +175,36 @@ fn the_longest_order_fits_with_a_location_sale_prices_and_a_provider() {
     let mut chain = Chain::selling();
     chain.ok(
         TEA,
-        policy(Policy { methods: vec![pick_up()], locations: vec!["门店".into()], ..Policy::default() }),
+        policy(Policy {
+            methods: vec![pick_up()],
+            locations: vec!["门店".into()],
+            ..Policy::default()
+        }),
     );
     orders::run_the_longest_order(chain, |chain, skus| {
         chain.ok(
             TEA,
-            inventory("门店", Movement::Count, &Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), 9)))),
+            inventory(
+                "门店",
+                Movement::Count,
+                &Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), 9))),
+            ),
         );
-        let markdowns = skus.iter().map(|sku| Markdown { sku: sku.clone(), sale: None }).collect();
-        chain.ok(TEA, Mall::SetSales { merchant: account(TEA), markdowns }.body());
+        let markdowns = skus
+            .iter()
+            .map(|sku| Markdown {
+                sku: sku.clone(),
+                sale: None,
+            })
+            .collect();
+        chain.ok(
+            TEA,
+            Mall::SetSales {
+                merchant: account(TEA),
+                markdowns,
+            }
+            .body(),
+        );
     });
 }
 
@@ -141,28 +223,84 @@ fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
     };
     chain.ok(ALICE, order(purchase(&[("mug", 1)])));
     for act in [
-        Mall::SetPolicy { merchant, policy: Policy::default() },
-        Mall::SetSales { merchant, markdowns: vec![Markdown { sku: "mug".into(), sale: None }] },
-        Mall::SetServices { merchant, skus: vec!["mug".into()], is_service: true },
+        Mall::SetPolicy {
+            merchant,
+            policy: Policy::default(),
+        },
+        Mall::SetSales {
+            merchant,
+            markdowns: vec![Markdown {
+                sku: "mug".into(),
+                sale: None,
+            }],
+        },
+        Mall::SetServices {
+            merchant,
+            skus: vec!["mug".into()],
+            is_service: true,
+        },
         Mall::SetCoupon { merchant, coupon },
-        Mall::EndCoupon { merchant, code: "a".into() },
-        Mall::Block { merchant, buyer: account(ALICE), is_blocked: true },
+        Mall::EndCoupon {
+            merchant,
+            code: "a".into(),
+        },
+        Mall::Block {
+            merchant,
+            buyer: account(ALICE),
+            is_blocked: true,
+        },
     ] {
         assert!(crate::check(&act.body(), 3).is_err());
-        assert_eq!([NOODLE, TILL, FINANCE].map(|who| chain.code(who, act.body()) == 0), [false, false, true]);
+        assert_eq!(
+            [NOODLE, TILL, FINANCE].map(|who| chain.code(who, act.body()) == 0),
+            [false, false, true]
+        );
     }
-    chain.fails(TEA, inventory("attic", Movement::Receipt, &[("mug", 1)]), "unknown_location");
-    chain.fails(TEA, Mall::ShareSales { provider: Some(account(NOODLE)) }.body(), "not_data_provider");
+    chain.fails(
+        TEA,
+        inventory("attic", Movement::Receipt, &[("mug", 1)]),
+        "unknown_location",
+    );
+    chain.fails(
+        TEA,
+        Mall::ShareSales {
+            provider: Some(account(NOODLE)),
+        }
+        .body(),
+        "not_data_provider",
+    );
     chain.fails(PROVIDER, admit_provider(true), "not_council");
-    assert_ne!(chain.code(ALICE, inventory("", Movement::Receipt, &[("mug", 1)])), 0);
-    chain.ok(TEA, policy(Policy { locations: vec!["attic".into()], ..Policy::default() }));
-    chain.ok(TILL, inventory("", Movement::MoveTo("attic".into()), &[("mug", 2)]));
+    assert_ne!(
+        chain.code(ALICE, inventory("", Movement::Receipt, &[("mug", 1)])),
+        0
+    );
+    chain.ok(
+        TEA,
+        policy(Policy {
+            locations: vec!["attic".into()],
+            ..Policy::default()
+        }),
+    );
+    chain.ok(
+        TILL,
+        inventory("", Movement::MoveTo("attic".into()), &[("mug", 2)]),
+    );
     chain.ok(TEA, policy(Policy::default()));
-    chain.ok(TILL, inventory("attic", Movement::MoveTo(String::new()), &[("mug", 2)]));
+    chain.ok(
+        TILL,
+        inventory("attic", Movement::MoveTo(String::new()), &[("mug", 2)]),
+    );
     chain.ok(TILL, inventory("", Movement::Count, &[("mug", 7)]));
-    let records: Vec<StockRecord> = chain.mall(Query::StockRecords { merchant, before: None });
+    let records: Vec<StockRecord> = chain.mall(Query::StockRecords {
+        merchant,
+        before: None,
+    });
     assert_eq!(
-        (records[0].by, records[0].lines[0].before, records[0].lines[0].quantity),
+        (
+            records[0].by,
+            records[0].lines[0].before,
+            records[0].lines[0].quantity
+        ),
         (account(TILL), 10, 7)
     );
 }
@@ -172,7 +310,10 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     let mut chain = Chain::selling();
     let key = IssuerKey::of_seed(&[3; 32]).unwrap();
     let issuer = account(GATEWAY);
-    let purpose = PurposeId { owner: account(TEA), name: "buyers".into() };
+    let purpose = PurposeId {
+        owner: account(TEA),
+        name: "buyers".into(),
+    };
     let requires = vec![Some("yes".to_string())];
     let terms = PurposeTerms {
         issuer,
@@ -183,7 +324,10 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     };
     let verify = |is_anonymous| {
         policy(Policy {
-            verification: Some(Verification { purpose: purpose.clone(), is_anonymous }),
+            verification: Some(Verification {
+                purpose: purpose.clone(),
+                is_anonymous,
+            }),
             ..Policy::default()
         })
     };
@@ -192,9 +336,20 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     chain.ok(TEA, list(TEA, vec![limited]));
     chain.ok(
         GATEWAY,
-        Credentials::Found(Issuer { key: key.public(), attributes: vec!["adult".into()] }).body(),
+        Credentials::Found(Issuer {
+            key: key.public(),
+            attributes: vec!["adult".into()],
+        })
+        .body(),
     );
-    chain.ok(TEA, Credentials::Open { name: "buyers".into(), terms }.body());
+    chain.ok(
+        TEA,
+        Credentials::Open {
+            name: "buyers".into(),
+            terms,
+        }
+        .body(),
+    );
     let buy = |sku| order(purchase(&[(sku, 1)]));
     let week = week_of(chain.time());
 
@@ -207,10 +362,15 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     };
     chain.ok(
         GATEWAY,
-        Credentials::Certify { certificates: [(ALICE, "yes"), (BOB, "no")].map(plain).into() }.body(),
+        Credentials::Certify {
+            certificates: [(ALICE, "yes"), (BOB, "no")].map(plain).into(),
+        }
+        .body(),
     );
     chain.ok(ALICE, buy("mug"));
-    [BOB, NOODLE].into_iter().for_each(|who| chain.fails(who, buy("mug"), "not_verified"));
+    [BOB, NOODLE]
+        .into_iter()
+        .for_each(|who| chain.fails(who, buy("mug"), "not_verified"));
     let mut later = chain.copy();
     later.pass(7 * DAY);
     later.fails(ALICE, buy("mug"), "not_verified");
@@ -219,9 +379,19 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     chain.fails(ALICE, buy("mug"), "not_verified");
     let (secret, request) = credential::request().unwrap();
     let header = header(&chain.id.0.0, &issuer);
-    let messages = Vec::from_iter(messages(week, requires.iter().map(Option::as_ref)).into_iter().flatten());
+    let messages = Vec::from_iter(
+        messages(week, requires.iter().map(Option::as_ref))
+            .into_iter()
+            .flatten(),
+    );
     let signature = key.sign(&request, &header, &messages).unwrap();
-    let held = Credential { issuer_key: key.public(), header, messages, signature, secret };
+    let held = Credential {
+        issuer_key: key.public(),
+        header,
+        messages,
+        signature,
+        secret,
+    };
     let context = purpose.context(&chain.id.0.0);
     let enrol = |chain: &mut Chain, who| {
         let show = |binding: &_| held.show(binding, &context, &[0, 1]);
@@ -245,7 +415,15 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     chain.fails(BOB, buy("rare"), "buyer_limit");
     chain.ok(ALICE, step(2, Step::Cancel));
     chain.ok(BOB, buy("rare"));
-    chain.ok(TEA, Mall::Block { merchant: account(TEA), buyer: account(BOB), is_blocked: true }.body());
+    chain.ok(
+        TEA,
+        Mall::Block {
+            merchant: account(TEA),
+            buyer: account(BOB),
+            is_blocked: true,
+        }
+        .body(),
+    );
     enrol(&mut chain, NOODLE);
     chain.fails(NOODLE, buy("mug"), "buyer_blocked");
 }
@@ -261,13 +439,33 @@ fn ratings_count_earlier_orders_once_and_follow_the_formula() {
     chain.ok(TEA, award(TEA, "large", wallet(BOB), 100_000));
     chain.pass(31 * DAY);
     let customers = |chain: &Chain| {
-        chain.mall::<Vec<ShopCustomer>>(Query::Customers { merchant: account(TEA), after: None })
+        chain.mall::<Vec<ShopCustomer>>(Query::Customers {
+            merchant: account(TEA),
+            after: None,
+        })
     };
-    let [alice] = &customers(&chain)[..] else { panic!() };
-    assert_eq!((alice.orders, alice.spent, alice.score), (2, 10_000, 100 * 6 / 11));
-    let CreditRating { score, conduct, covered_periods, short_periods } =
-        chain.mall(Query::ShopRating(account(TEA)));
-    assert_eq!([conduct.closed, conduct.unshipped, covered_periods, short_periods], [1; 4]);
+    let [alice] = &customers(&chain)[..] else {
+        panic!()
+    };
+    assert_eq!(
+        (alice.orders, alice.spent, alice.score),
+        (2, 10_000, 100 * 6 / 11)
+    );
+    let CreditRating {
+        score,
+        conduct,
+        covered_periods,
+        short_periods,
+    } = chain.mall(Query::ShopRating(account(TEA)));
+    assert_eq!(
+        [
+            conduct.closed,
+            conduct.unshipped,
+            covered_periods,
+            short_periods
+        ],
+        [1; 4]
+    );
     assert_eq!(score, 100 * (5 + 2) / (10 + 2 + 2 + 5));
     chain.pass(400 * DAY);
     assert_eq!(customers(&chain), []);
@@ -279,59 +477,132 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
     let mut goods = ["mug", "pot", "cup", "oolong"].map(|sku| product(sku, 100, 99));
     goods[3].details.category = "Tea".into();
     chain.ok(TEA, list(TEA, goods.into()));
-    let basket = |who: u8| (who, vec![("mug", 1), (["pot", "cup"][usize::from(who % 2)], 2), ("oolong", 1)]);
+    let basket = |who: u8| {
+        (
+            who,
+            vec![
+                ("mug", 1),
+                (["pot", "cup"][usize::from(who % 2)], 2),
+                ("oolong", 1),
+            ],
+        )
+    };
     chain.new_buyers(20);
     chain.sell_to((100..119).map(basket));
     assert_eq!(chain.provider_reports(), []);
-    chain.sell_to([(119, vec![("mug", 1), ("cup", 2)]), (100, vec![("oolong", 1)])].into_iter());
+    chain.sell_to(
+        [
+            (119, vec![("mug", 1), ("cup", 2)]),
+            (100, vec![("oolong", 1)]),
+        ]
+        .into_iter(),
+    );
     chain.ok(TEA, Mall::ShareSales { provider: None }.body());
     chain.buy_and_close(ALICE, &[("oolong", 1), ("mug", 1)]);
     let until_ms = chain.provider_reports()[0].until_ms;
     chain.fails(NOODLE, buy_report(until_ms, Detail::Market), "no_report");
     chain.pass_until(until_ms);
     let rows = |chain: &Chain, detail| {
-        let query =
-            Query::ProviderReport { provider: account(PROVIDER), member: account(NOODLE), until_ms, detail };
+        let query = Query::ProviderReport {
+            provider: account(PROVIDER),
+            member: account(NOODLE),
+            until_ms,
+            detail,
+        };
         let rows = chain.mall::<Option<Vec<ReportRow>>>(query)?;
-        Some(json!(Vec::from_iter(rows.into_iter().map(|row| (row.category, row.product, row.units)))))
+        Some(json!(Vec::from_iter(rows.into_iter().map(|row| (
+            row.category,
+            row.product,
+            row.units
+        )))))
     };
     chain.ok(NOODLE, buy_report(until_ms, Detail::Category));
-    assert_eq!(rows(&chain, Detail::Market), Some(json!([[null, null, 60]])));
-    assert_eq!(rows(&chain, Detail::Category), Some(json!([["Gifts", null, 60]])));
+    assert_eq!(
+        rows(&chain, Detail::Market),
+        Some(json!([[null, null, 60]]))
+    );
+    assert_eq!(
+        rows(&chain, Detail::Category),
+        Some(json!([["Gifts", null, 60]]))
+    );
     assert_eq!(rows(&chain, Detail::Product), None);
     chain.ok(NOODLE, buy_report(until_ms, Detail::Product));
-    assert_eq!(rows(&chain, Detail::Product), Some(json!([["Gifts", null, 40], ["Gifts", "mug", 20]])));
-    assert_eq!([chain.has(PROVIDER, POINT), chain.stated(PROVIDER, Heading::ReportsSold)], [19_600; 2]);
+    assert_eq!(
+        rows(&chain, Detail::Product),
+        Some(json!([["Gifts", null, 40], ["Gifts", "mug", 20]]))
+    );
+    assert_eq!(
+        [
+            chain.has(PROVIDER, POINT),
+            chain.stated(PROVIDER, Heading::ReportsSold)
+        ],
+        [19_600; 2]
+    );
     chain.pass(440 * DAY);
-    assert_eq!((chain.provider_reports(), rows(&chain, Detail::Market)), (vec![], None));
+    assert_eq!(
+        (chain.provider_reports(), rows(&chain, Detail::Market)),
+        (vec![], None)
+    );
 }
 
 #[test]
 fn trading_with_oneself_loses_even_if_the_market_price_rises() {
     let mut chain = Chain::selling();
     let units = 100_000 * ONE_WMALL;
-    let campaign =
-        Campaign { community: units, marketing: units, rate_bps: 9000, half_life_ms: 999 * DAY, price: TICK };
+    let campaign = Campaign {
+        community: units,
+        marketing: units,
+        rate_bps: 9000,
+        half_life_ms: 999 * DAY,
+        price: TICK,
+    };
     chain.fails(TEA, Growth::Start(campaign).body(), "not_council");
     chain.ok(COUNCIL, Growth::Start(campaign).body());
-    FUNDERS
-        .into_iter()
-        .for_each(|(who, pool)| chain.ok(who, Growth::Fund { pool, units, reference: String::new() }.body()));
+    FUNDERS.into_iter().for_each(|(who, pool)| {
+        chain.ok(
+            who,
+            Growth::Fund {
+                pool,
+                units,
+                reference: String::new(),
+            }
+            .body(),
+        )
+    });
     chain.ok(COUNCIL, admit(REFERRER, Role::Community));
-    chain.ok(TEA, Rewards::Join { community: Some(account(REFERRER)) }.body());
+    chain.ok(
+        TEA,
+        Rewards::Join {
+            community: Some(account(REFERRER)),
+        }
+        .body(),
+    );
     chain.ok(ALICE, invited_by(BOB));
-    let earned = |chain: &Chain| [TEA, ALICE, BOB, REFERRER].map(|who| chain.contributor(who).claimable);
+    let earned =
+        |chain: &Chain| [TEA, ALICE, BOB, REFERRER].map(|who| chain.contributor(who).claimable);
     for ticks in [1, 50] {
         chain.ok(TEA, place(terms(Side::Sell, 10_000, ticks)));
-        let commission = Some(Commission { broker: account(BROKER), bps: 10 });
-        chain.ok(BOB, place(Terms { commission, ..terms(Side::Buy, 10_000, ticks) }));
+        let commission = Some(Commission {
+            broker: account(BROKER),
+            bps: 10,
+        });
+        chain.ok(
+            BOB,
+            place(Terms {
+                commission,
+                ..terms(Side::Buy, 10_000, ticks)
+            }),
+        );
         chain.pass(MINUTE);
         let before: u64 = earned(&chain).iter().sum();
         let id = chain.buy_and_close(ALICE, &[("pot", 5)]);
         let fee = chain.order(id).order.payout.unwrap().fee;
         let reward = (earned(&chain).iter().sum::<u64>() - before) * ticks / ONE_WMALL;
         // Dividends, the buyback and the largest reward for trade can return 85% of a fee.
-        assert!((fee * 13 / 100..fee * 15 / 100).contains(&reward), "{reward} of {fee}");
+        assert!(
+            (fee * 13 / 100..fee * 15 / 100).contains(&reward),
+            "{reward} of {fee}"
+        );
         chain.pass(2 * DAY);
         let overview: crate::growth::GrowthOverview =
             chain.ask("growth", json!({ "overview": { "at_ms": chain.time() } }));
@@ -342,10 +613,19 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
         );
     }
     assert!(!earned(&chain).contains(&0));
-    assert_eq!([chain.stated(BROKER, Heading::Brokerage), chain.has(BROKER, POINT)], [510; 2]);
+    assert_eq!(
+        [
+            chain.stated(BROKER, Heading::Brokerage),
+            chain.has(BROKER, POINT)
+        ],
+        [510; 2]
+    );
     chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
     chain.ok(BOB, buy(NOODLE, 10_000));
-    assert!(chain.stated(BOB, Heading::ActivityRewards) > 0, "a spread is a fee");
+    assert!(
+        chain.stated(BOB, Heading::ActivityRewards) > 0,
+        "a spread is a fee"
+    );
 }
 
 #[test]
@@ -355,7 +635,8 @@ fn an_advertisers_statements_account_for_every_bid() {
     for month in 1..=3 {
         chain.ok(TEA, bid(TEA, &Target::Banner, "mug", 5 * ONE_WMALL));
         assert_eq!(chain.contributor(TEA).statements.len(), month);
-        let held = chain.stated(TEA, Heading::BidsPlaced) - chain.stated(TEA, Heading::BidsReturned);
+        let held =
+            chain.stated(TEA, Heading::BidsPlaced) - chain.stated(TEA, Heading::BidsReturned);
         assert_eq!([held, before - chain.has(TEA, WMALL)], [5 * ONE_WMALL; 2]);
         chain.pass(31 * DAY);
     }

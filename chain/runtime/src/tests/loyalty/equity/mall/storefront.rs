@@ -14,10 +14,14 @@ impl Chain {
     fn find(&self, mut search: Search) -> Vec<String> {
         let mut codes = Vec::new();
         loop {
-            let Results { offers, next } =
-                self.mall(Query::Search(Search { at_ms: self.time(), ..search.clone() }));
+            let Results { offers, next } = self.mall(Query::Search(Search {
+                at_ms: self.time(),
+                ..search.clone()
+            }));
             codes.extend(
-                offers.into_iter().map(|offer| offer.product.details.code + offer.bid.map_or("", |_| "*")),
+                offers
+                    .into_iter()
+                    .map(|offer| offer.product.details.code + offer.bid.map_or("", |_| "*")),
             );
             if next.is_none() {
                 return codes;
@@ -27,12 +31,22 @@ impl Chain {
     }
 
     fn find_text(&self, text: &str) -> Vec<String> {
-        self.find(Search { text: text.into(), ..Search::default() })
+        self.find(Search {
+            text: text.into(),
+            ..Search::default()
+        })
     }
 
     fn set_parameter(&mut self, name: &str, value: u64) {
         self.ok(COUNCIL, set(name, value));
-        self.ok(COUNCIL, Decision::Membership { keys: SEATS.map(public).into(), joining: vec![] }.body());
+        self.ok(
+            COUNCIL,
+            Decision::Membership {
+                keys: SEATS.map(public).into(),
+                joining: vec![],
+            }
+            .body(),
+        );
         self.pass(1);
     }
 }
@@ -41,13 +55,24 @@ impl Chain {
 fn only_the_right_keys_change_a_shop() {
     let base = Chain::with_shops();
     let merchant = account(TEA);
-    let restock =
-        Mall::Stock { merchant, sku: "mug".into(), change: StockChange::Add(1), reference: "r".into() };
+    let restock = Mall::Stock {
+        merchant,
+        sku: "mug".into(),
+        change: StockChange::Add(1),
+        reference: "r".into(),
+    };
     for (body, may) in [
         (open_shop(), &[TEA, NOODLE][..]),
         (Mall::Unstake.body(), &[TEA, NOODLE]),
         (list(TEA, vec![product("cup", 1, 1)]), &[TEA, FINANCE]),
-        (Mall::Delist { merchant, skus: vec!["mug".into()] }.body(), &[TEA, FINANCE]),
+        (
+            Mall::Delist {
+                merchant,
+                skus: vec!["mug".into()],
+            }
+            .body(),
+            &[TEA, FINANCE],
+        ),
         (restock.body(), &[TEA, FINANCE, TILL]),
         (bid(TEA, &Target::Banner, "mug", ONE_WMALL), &[TEA]),
     ] {
@@ -69,18 +94,47 @@ fn a_listing_updates_a_product_and_keeps_its_other_variants() {
     let mut large = named("mug", "Mug", "Kitchen");
     (large.variants[0].sku, large.details.return_days) = ("mug-xl".into(), 30);
     chain.ok(TEA, list(TEA, vec![large.clone()]));
-    chain.ok(BOB, order(Purchase { min_return_days: 30, ..purchase(&[("mug", 1), ("mug-xl", 1)]) }));
+    chain.ok(
+        BOB,
+        order(Purchase {
+            min_return_days: 30,
+            ..purchase(&[("mug", 1), ("mug-xl", 1)])
+        }),
+    );
     assert_eq!(chain.order(1).lines[0].return_days, 7);
     chain.ok(TEA, list(TEA, vec![product("mug", 5, 6)]));
-    assert_eq!(chain.stock("mug"), Stock { received: 6, available: 2, reserved: 4, sold: 0 });
+    assert_eq!(
+        chain.stock("mug"),
+        Stock {
+            received: 6,
+            available: 2,
+            reserved: 4,
+            sold: 0
+        }
+    );
 
     large.details.code = "other".into();
     assert_eq!(chain.code(TEA, list(TEA, vec![large.clone()])), 1714);
-    chain.ok(TEA, Mall::Delist { merchant: account(TEA), skus: vec!["mug-xl".into()] }.body());
+    chain.ok(
+        TEA,
+        Mall::Delist {
+            merchant: account(TEA),
+            skus: vec!["mug-xl".into()],
+        }
+        .body(),
+    );
     chain.ok(TEA, list(TEA, vec![large]));
     assert_eq!(chain.stock("mug-xl").reserved, 1);
-    for flawed in [product("", 1, 1), product("a\n", 1, 1), product("free", 0, 1), named("a", "A", "--")] {
-        assert_eq!(chain.code(TEA, list(TEA, vec![flawed])), Code::OutOfBounds as u16);
+    for flawed in [
+        product("", 1, 1),
+        product("a\n", 1, 1),
+        product("free", 0, 1),
+        named("a", "A", "--"),
+    ] {
+        assert_eq!(
+            chain.code(TEA, list(TEA, vec![flawed])),
+            Code::OutOfBounds as u16
+        );
     }
 }
 
@@ -102,22 +156,38 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
         };
         chain.ok(merchant, list(merchant, numbers.map(listing).collect()));
     }
-    let codes =
-        |holds: fn(&u32) -> bool| Vec::from_iter((0..120).filter(holds).map(|number| format!("p{number}")));
+    let codes = |holds: fn(&u32) -> bool| {
+        Vec::from_iter((0..120).filter(holds).map(|number| format!("p{number}")))
+    };
     assert_eq!(chain.find_text("RED"), codes(|number| number % 2 == 0));
-    assert_eq!(chain.find_text("cup, big red"), codes(|number| number % 30 == 0));
-    assert_eq!((chain.find_text("red teapot").len(), chain.find_text("").len()), (0, 122));
+    assert_eq!(
+        chain.find_text("cup, big red"),
+        codes(|number| number % 30 == 0)
+    );
+    assert_eq!(
+        (
+            chain.find_text("red teapot").len(),
+            chain.find_text("").len()
+        ),
+        (0, 122)
+    );
     let filtered = Search {
         text: "red".into(),
         category: Some("toys".into()),
         merchant: Some(account(NOODLE)),
         ..Search::default()
     };
-    assert_eq!(chain.find(filtered), codes(|number| number % 6 == 2 && *number >= 60));
+    assert_eq!(
+        chain.find(filtered),
+        codes(|number| number % 6 == 2 && *number >= 60)
+    );
     let categories = [("Gifts", 2), ("Home & Garden", 80), ("Toys", 40)];
     assert_eq!(
         chain.mall::<Vec<Category>>(Query::Categories),
-        categories.map(|(name, products)| Category { name: name.into(), products })
+        categories.map(|(name, products)| Category {
+            name: name.into(),
+            products
+        })
     );
 
     let id = chain.buy_and_close(ALICE, &[("p0", 1), ("p30", 1)]);
@@ -132,7 +202,14 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
     }
     assert_eq!(chain.find_text("cup big red"), ["p30", "p60", "p90", "p0"]);
     chain.ok(NOODLE, Mall::Close.body());
-    chain.ok(TEA, Mall::Delist { merchant: account(TEA), skus: vec!["p30".into()] }.body());
+    chain.ok(
+        TEA,
+        Mall::Delist {
+            merchant: account(TEA),
+            skus: vec!["p30".into()],
+        }
+        .body(),
+    );
     assert_eq!(chain.find_text("cup big red"), ["p0"]);
 }
 
@@ -142,11 +219,22 @@ fn chinese_words_are_found_and_auctioned_without_an_index_in_the_state() {
     let long = "明前特级正宗杭州西湖龙井浓香型高山春季手工炒制罐装送长辈礼盒绿茶";
     chain.ok(
         TEA,
-        list(TEA, vec![named("table", "绿色茶几", "家具"), named("cable", "ＵＳＢ线 ŁÓDŹ", "家具")]),
+        list(
+            TEA,
+            vec![
+                named("table", "绿色茶几", "家具"),
+                named("cable", "ＵＳＢ线 ŁÓDŹ", "家具"),
+            ],
+        ),
     );
     chain.ok(
         TEA,
-        list(TEA, (0..64).map(|number| named(&format!("p{number}"), &long[..69], "礼品")).collect()),
+        list(
+            TEA,
+            (0..64)
+                .map(|number| named(&format!("p{number}"), &long[..69], "礼品"))
+                .collect(),
+        ),
     );
     let mut chain = chain.upgraded();
     chain.ok(TEA, list(TEA, vec![named("green", long, "饮料")]));
@@ -178,7 +266,13 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
         chain.set_parameter("mall.ad_income", is_income.into());
         chain.ok(
             NOODLE,
-            list(NOODLE, vec![named("bowl", "Bowl", "Gifts"), named("plain", "Plain mug", "Gifts")]),
+            list(
+                NOODLE,
+                vec![
+                    named("bowl", "Bowl", "Gifts"),
+                    named("plain", "Plain mug", "Gifts"),
+                ],
+            ),
         );
         let id = chain.buy_and_close(ALICE, &[("mug", 1)]);
         chain.ok(ALICE, step(id, rate("mug", 5)));
@@ -194,19 +288,37 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
                     .map(|(now, before)| (now - before) / ONE_WMALL as i64),
             )
         };
-        assert_eq!(chain.code(TEA, bid(TEA, &Target::Keyword("big mug".into()), "mug", ONE_WMALL)), 18);
-        assert_eq!(chain.code(TEA, bid(TEA, &keyword, "mug", ONE_WMALL - 1)), 1712);
+        assert_eq!(
+            chain.code(
+                TEA,
+                bid(TEA, &Target::Keyword("big mug".into()), "mug", ONE_WMALL)
+            ),
+            18
+        );
+        assert_eq!(
+            chain.code(TEA, bid(TEA, &keyword, "mug", ONE_WMALL - 1)),
+            1712
+        );
         chain.ok(TEA, bid(TEA, &keyword, "mug", 40 * ONE_WMALL));
         chain.ok(TEA, bid(TEA, &keyword, "mug", 95 * ONE_WMALL));
-        assert_eq!(chain.code(TEA, bid(TEA, &keyword, "mug", 50 * ONE_WMALL)), 1712);
+        assert_eq!(
+            chain.code(TEA, bid(TEA, &keyword, "mug", 50 * ONE_WMALL)),
+            1712
+        );
         chain.ok(NOODLE, bid(NOODLE, &keyword, "bowl", 100 * ONE_WMALL));
         assert_eq!(
             (change(&chain), chain.find_text("mug")),
             (vec![-95, -100, 0], vec!["mug".into(), "plain".into()])
         );
 
-        let auction = chain.mall::<Vec<Auction>>(Query::Bids(account(TEA))).remove(0);
-        assert_eq!((auction.from_ms, auction.until_ms), (4 * DAY, 11 * DAY), "1970-01-05 was a Monday");
+        let auction = chain
+            .mall::<Vec<Auction>>(Query::Bids(account(TEA)))
+            .remove(0);
+        assert_eq!(
+            (auction.from_ms, auction.until_ms),
+            (4 * DAY, 11 * DAY),
+            "1970-01-05 was a Monday"
+        );
         chain.pass_until(auction.from_ms);
         let paid = vec![-1, -95, if is_income { 96 } else { 0 }];
         // 95 × 3.33 exceeds 100 × 3.00.
@@ -217,7 +329,10 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
         chain.pass_until(auction.until_ms);
         assert_eq!(change(&chain), if is_income { paid } else { vec![0; 3] });
         assert_eq!(
-            (chain.find_text("mug").join(" "), chain.mall::<Vec<Auction>>(Query::Bids(account(TEA)))),
+            (
+                chain.find_text("mug").join(" "),
+                chain.mall::<Vec<Auction>>(Query::Bids(account(TEA)))
+            ),
             ("mug plain".into(), vec![])
         );
     }
@@ -238,19 +353,33 @@ fn a_bid_below_the_price_setter_is_returned_immediately() {
         chain.ok(who, bid(who, &Target::Banner, "ad", whole * ONE_WMALL));
     }
     assert_eq!(
-        (chain.has(BOB, WMALL), chain.code(BOB, bid(BOB, &Target::Banner, "ad", 3 * ONE_WMALL))),
+        (
+            chain.has(BOB, WMALL),
+            chain.code(BOB, bid(BOB, &Target::Banner, "ad", 3 * ONE_WMALL))
+        ),
         (9 * ONE_WMALL, 1712)
     );
     chain.pass(5 * DAY);
-    let banners: Vec<mall::Offer> = chain.mall(Query::Banners { at_ms: chain.time() });
-    assert_eq!(Vec::from_iter(banners.iter().map(|offer| offer.product.merchant)), [account(NOODLE)]);
+    let banners: Vec<mall::Offer> = chain.mall(Query::Banners {
+        at_ms: chain.time(),
+    });
+    assert_eq!(
+        Vec::from_iter(banners.iter().map(|offer| offer.product.merchant)),
+        [account(NOODLE)]
+    );
     assert_eq!(chain.held(&pot(17, "bids"), WMALL), 3 * ONE_WMALL);
 }
 
 #[test]
 fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
     let mut chain = Chain::with_shops();
-    chain.ok(TEA, list(TEA, vec![named("kite", "Kite", "Toys"), named("hat", "Hat", "Hats")]));
+    chain.ok(
+        TEA,
+        list(
+            TEA,
+            vec![named("kite", "Kite", "Toys"), named("hat", "Hat", "Hats")],
+        ),
+    );
     let buyers = chain.new_buyers(20);
     for who in buyers.clone().skip(1) {
         chain.buy_and_close(who, &[("kite", 2), ("hat", 1)]);
@@ -260,17 +389,39 @@ fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
     chain.buy_and_close(buyers.start, &[("kite", 1)]);
     let merchant = account(NOODLE);
     let until_ms = 4 * DAY;
-    let buy = |limit| Mall::BuyReport { merchant, until_ms, limit }.body();
-    let read = |chain: &Chain| chain.mall::<Option<Vec<Group>>>(Query::Report { merchant, until_ms });
+    let buy = |limit| {
+        Mall::BuyReport {
+            merchant,
+            until_ms,
+            limit,
+        }
+        .body()
+    };
+    let read =
+        |chain: &Chain| chain.mall::<Option<Vec<Group>>>(Query::Report { merchant, until_ms });
     assert_eq!(chain.code(NOODLE, buy(u64::MAX)), 1713);
     chain.pass_until(until_ms);
-    let offered: Vec<Report> = chain.mall(Query::Reports { merchant, at_ms: chain.time() });
-    assert_eq!((offered.len(), offered[0].price, read(&chain)), (1, 500_000, None));
+    let offered: Vec<Report> = chain.mall(Query::Reports {
+        merchant,
+        at_ms: chain.time(),
+    });
+    assert_eq!(
+        (offered.len(), offered[0].price, read(&chain)),
+        (1, 500_000, None)
+    );
     let before = chain.has(NOODLE, POINT);
-    assert_eq!([499_999, 500_000, 500_000].map(|limit| chain.code(NOODLE, buy(limit))), [1705, 0, 0]);
+    assert_eq!(
+        [499_999, 500_000, 500_000].map(|limit| chain.code(NOODLE, buy(limit))),
+        [1705, 0, 0]
+    );
     assert_eq!(before - chain.has(NOODLE, POINT), 500_000);
     assert_eq!(
         read(&chain),
-        Some(vec![Group { category: "Toys".into(), buyers: 20, units: 39, sales: 3900 }])
+        Some(vec![Group {
+            category: "Toys".into(),
+            buyers: 20,
+            units: 39,
+            sales: 3900
+        }])
     );
 }

@@ -6,34 +6,64 @@ use wmall_ledger::TransactionId;
 use super::*;
 use crate::evm::Attestation::{self, *};
 use crate::evm::{
-    Act as Evm, BRIDGE, Bridge, EvmAddress, Mandate, OpenTransfer, Outbound, Signatory, Token, problems,
+    Act as Evm, BRIDGE, Bridge, EvmAddress, Mandate, OpenTransfer, Outbound, Signatory, Token,
+    problems,
 };
 
-const TOKEN: Token = Token { evm_chain: 1, address: EvmAddress([9; 20]), deployment: [0; 32] };
+const TOKEN: Token = Token {
+    evm_chain: 1,
+    address: EvmAddress([9; 20]),
+    deployment: [0; 32],
+};
 const HONEST: [u8; 3] = [50, 51, 52];
 const LIAR: u8 = 53;
 const LIMIT: u64 = 100;
 
 fn mandate(number: u64, signers: &[u8]) -> Mandate {
-    let signers =
-        signers.iter().map(|who| Signatory { account: account(*who), address: EvmAddress([*who; 20]) });
-    Mandate { number, signers: signers.collect(), daily_limit: LIMIT, minimum: 2 }
+    let signers = signers.iter().map(|who| Signatory {
+        account: account(*who),
+        address: EvmAddress([*who; 20]),
+    });
+    Mandate {
+        number,
+        signers: signers.collect(),
+        daily_limit: LIMIT,
+        minimum: 2,
+    }
 }
 
 fn appoint(mandate: Mandate) -> Body {
-    Evm::Appoint { token: TOKEN, mandate }.body()
+    Evm::Appoint {
+        token: TOKEN,
+        mandate,
+    }
+    .body()
 }
 
 fn send(units: u64) -> Body {
-    Evm::Send { to: EvmAddress([1; 20]), units, timeout_s: 3600, reference: String::new() }.body()
+    Evm::Send {
+        to: EvmAddress([1; 20]),
+        units,
+        timeout_s: 3600,
+        reference: String::new(),
+    }
+    .body()
 }
 
 fn expired(transfer: TransactionId, time_s: u64) -> Attestation {
-    Expired { transfer, block: time_s, time_s }
+    Expired {
+        transfer,
+        block: time_s,
+        time_s,
+    }
 }
 
 fn burnt(number: u64, units: u64) -> Attestation {
-    Burnt { number, to: account(CAROL), units }
+    Burnt {
+        number,
+        to: account(CAROL),
+        units,
+    }
 }
 
 impl Chain {
@@ -42,12 +72,20 @@ impl Chain {
         let first = mandate(1, &[50, 51, 52, LIAR]);
         chain.ok(COUNCIL, appoint(first.clone()));
         chain.fails(TEA, send(5), "no_evm_bridge");
-        chain.attest(&HONEST, &[Installed { token: TOKEN, mandate: first }]);
+        chain.attest(
+            &HONEST,
+            &[Installed {
+                token: TOKEN,
+                mandate: first,
+            }],
+        );
         chain
     }
 
     fn attest(&mut self, signers: &[u8], all: &[Attestation]) {
-        signers.iter().for_each(|who| self.ok(*who, Evm::Attest(all.into()).body()));
+        signers
+            .iter()
+            .for_each(|who| self.ok(*who, Evm::Attest(all.into()).body()));
     }
 
     fn bridge(&self) -> Bridge {
@@ -68,10 +106,25 @@ fn a_refund_needs_a_quorum_and_a_block_past_the_deadline() {
     let mut chain = Chain::bridged();
     let before = chain.has(TEA, WMALL);
     let Outbound { id, deadline_s, .. } = chain.sent(90).unwrap();
-    [1, 11].into_iter().for_each(|units| chain.fails(TEA, send(units), "evm_limit"));
-    chain.fails(TEA, Evm::Attest(vec![expired(id, u64::MAX)]).body(), "not_evm_signer");
+    [1, 11]
+        .into_iter()
+        .for_each(|units| chain.fails(TEA, send(units), "evm_limit"));
+    chain.fails(
+        TEA,
+        Evm::Attest(vec![expired(id, u64::MAX)]).body(),
+        "not_evm_signer",
+    );
     chain.pass(2 * HOUR);
-    chain.attest(&HONEST, &[Approve { transfer: id, signature: vec![0; 65] }, expired(id, deadline_s)]);
+    chain.attest(
+        &HONEST,
+        &[
+            Approve {
+                transfer: id,
+                signature: vec![0; 65],
+            },
+            expired(id, deadline_s),
+        ],
+    );
     chain.attest(&[LIAR, LIAR, 50], &[expired(id, deadline_s + 1)]);
     assert_eq!(chain.has(TEA, WMALL), before - 90);
     chain.ok(50, Evm::Report { is_healthy: true }.body());
@@ -92,18 +145,35 @@ fn burns_are_released_once_within_the_daily_limit_and_an_odd_one_blocks_no_other
     chain.pass(DAY);
     let second = chain.sent(LIMIT).unwrap().id;
     let all = [
-        Burnt { number: 0, to: AccountId(BRIDGE.key(&())), units: 5 },
+        Burnt {
+            number: 0,
+            to: AccountId(BRIDGE.key(&())),
+            units: 5,
+        },
         burnt(2, 60),
         burnt(1, 70),
         burnt(99, 1),
     ];
     chain.attest(&HONEST, &all);
-    assert_eq!(chain.has(CAROL, WMALL), 0, "open transfers can still be refunded");
-    chain.attest(&HONEST, &[Minted { transfer: first }, Minted { transfer: second }]);
-    assert_eq!((chain.has(CAROL, WMALL), chain.allowance(CAROL)), (LIMIT, 256));
+    assert_eq!(
+        chain.has(CAROL, WMALL),
+        0,
+        "open transfers can still be refunded"
+    );
+    chain.attest(
+        &HONEST,
+        &[Minted { transfer: first }, Minted { transfer: second }],
+    );
+    assert_eq!(
+        (chain.has(CAROL, WMALL), chain.allowance(CAROL)),
+        (LIMIT, 256)
+    );
     chain.pass(DAY);
     chain.attest(&HONEST, &all);
-    assert_eq!((chain.has(CAROL, WMALL), chain.bridge().next_burn), (130, 3));
+    assert_eq!(
+        (chain.has(CAROL, WMALL), chain.bridge().next_burn),
+        (130, 3)
+    );
     chain.pass(DAY);
     chain.attest(&HONEST, &[burnt(3, 80)]);
     assert_eq!(chain.has(CAROL, WMALL), 200);
@@ -114,7 +184,12 @@ fn burns_are_released_once_within_the_daily_limit_and_an_odd_one_blocks_no_other
 #[test]
 fn one_signer_pauses_and_the_next_committee_resumes() {
     let mut chain = Chain::bridged();
-    let resume = |pause| [Resume { pause, signature: vec![0; 65] }];
+    let resume = |pause| {
+        [Resume {
+            pause,
+            signature: vec![0; 65],
+        }]
+    };
     chain.fails(TEA, Evm::Pause.body(), "not_evm_signer");
     (0..2).for_each(|_| chain.ok(LIAR, Evm::Pause.body()));
     chain.attest(&HONEST, &resume(1));
@@ -125,10 +200,30 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
     }
     let next = mandate(2, &[50, 51, 52, 54]);
     chain.ok(COUNCIL, appoint(next.clone()));
-    chain.attest(&[50, 51, 54], &[Endorse { signature: vec![0; 65] }]);
-    chain.attest(&[52], &[Endorse { signature: vec![0; 65] }]);
-    chain.fails(COUNCIL, appoint(mandate(2, &[50, 51, 52, 55])), "out_of_bounds");
-    chain.attest(&[50, 51, 54], &[Installed { token: TOKEN, mandate: next }]);
+    chain.attest(
+        &[50, 51, 54],
+        &[Endorse {
+            signature: vec![0; 65],
+        }],
+    );
+    chain.attest(
+        &[52],
+        &[Endorse {
+            signature: vec![0; 65],
+        }],
+    );
+    chain.fails(
+        COUNCIL,
+        appoint(mandate(2, &[50, 51, 52, 55])),
+        "out_of_bounds",
+    );
+    chain.attest(
+        &[50, 51, 54],
+        &[Installed {
+            token: TOKEN,
+            mandate: next,
+        }],
+    );
     chain.fails(LIAR, Evm::Pause.body(), "not_evm_signer");
     chain.ok(COUNCIL, Evm::Halt { is_halted: true }.body());
     chain.attest(&[50, 51, 54], &resume(2));
@@ -136,7 +231,12 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
     chain.ok(COUNCIL, Evm::Halt { is_halted: false }.body());
     chain.ok(TEA, send(5));
 
-    let vault = Evm::OpenVault { evm_chain: 1, address: TOKEN.address, quote: Default::default() }.body();
+    let vault = Evm::OpenVault {
+        evm_chain: 1,
+        address: TOKEN.address,
+        quote: Default::default(),
+    }
+    .body();
     chain.fails(TEA, vault.clone(), "wrong_role");
     chain.ok(GATEWAY, vault.clone());
     chain.fails(GATEWAY, vault, "has_vault");

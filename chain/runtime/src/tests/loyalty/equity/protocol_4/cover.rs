@@ -24,35 +24,82 @@ fn a_statement_shows_each_movement_and_the_deposit_follows_the_points() {
     chain.ok(TEA, award(TEA, "first", wallet(ALICE), 1000));
     chain.pass(30 * DAY);
     chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 90_000));
-    chain.ok(TEA, record(TEA, "refund", Change::Reverse { sale: "sale".into(), units: Some(7) }));
-    for body in
-        [buy(TEA, 50), redeem(30, "lunch"), sell(TEA, 20), Act::Burn { asset: asset(TEA), units: 3 }.body()]
-    {
+    chain.ok(
+        TEA,
+        record(
+            TEA,
+            "refund",
+            Change::Reverse {
+                sale: "sale".into(),
+                units: Some(7),
+            },
+        ),
+    );
+    for body in [
+        buy(TEA, 50),
+        redeem(30, "lunch"),
+        sell(TEA, 20),
+        Act::Burn {
+            asset: asset(TEA),
+            units: 3,
+        }
+        .body(),
+    ] {
         chain.ok(ALICE, body);
     }
     chain.pass(30 * DAY);
-    let owed = Reader(&chain.state).get(&LIABILITIES, &statement_position(TEA.into(), 2)).unwrap().unwrap();
+    let owed = Reader(&chain.state)
+        .get(&LIABILITIES, &statement_position(TEA.into(), 2))
+        .unwrap()
+        .unwrap();
     assert_eq!(
-        [owed.opening, owed.awarded, owed.bought, owed.redeemed, owed.sold, owed.reversed, owed.burnt],
+        [
+            owed.opening,
+            owed.awarded,
+            owed.bought,
+            owed.redeemed,
+            owed.sold,
+            owed.reversed,
+            owed.burnt
+        ],
         [1000, 90_000, 50, 30, 20, 7, 3]
     );
-    assert_eq!([owed.closing, owed.value, chain.deposit(TEA).required], [90_990, 9_099_000, 912_630]);
+    assert_eq!(
+        [owed.closing, owed.value, chain.deposit(TEA).required],
+        [90_990, 9_099_000, 912_630]
+    );
 }
 
 #[test]
 fn a_defaulted_listing_is_reported_liquidated_and_written_off() {
     let mut chain = Chain::consortium().upgraded();
-    let listing = |chain: &Chain| crate::reserve::basket(Reader(&chain.state), chain.time()).unwrap()[0];
-    let liquidate = Reserve::Liquidate { merchant: account(TEA) }.body();
+    let listing =
+        |chain: &Chain| crate::reserve::basket(Reader(&chain.state), chain.time()).unwrap()[0];
+    let liquidate = Reserve::Liquidate {
+        merchant: account(TEA),
+    }
+    .body();
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
-    [mint(TEA, 250), sell(TEA, 500)].into_iter().for_each(|body| chain.ok(CAROL, body));
+    [mint(TEA, 250), sell(TEA, 500)]
+        .into_iter()
+        .for_each(|body| chain.ok(CAROL, body));
     chain.fails(BOB, liquidate.clone(), "not_in_default");
     chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
-    assert_eq!([listing(&chain).value, listing(&chain).listing.minted], [9850, 20_000]);
+    assert_eq!(
+        [listing(&chain).value, listing(&chain).listing.minted],
+        [9850, 20_000]
+    );
     chain.ok(BOB, liquidate);
     assert_eq!(listing(&chain).listing.minted, 10_200);
-    chain
-        .ok(BOB, Reserve::WriteOff { merchant: account(TEA), units: FUNDS, reference: String::new() }.body());
+    chain.ok(
+        BOB,
+        Reserve::WriteOff {
+            merchant: account(TEA),
+            units: FUNDS,
+            reference: String::new(),
+        }
+        .body(),
+    );
     assert_eq!(chain.has(BOB, POINT), FUNDS - 10_200);
     assert_eq!(listing(&chain).listing.merchant, account(NOODLE));
 }
@@ -64,17 +111,40 @@ fn a_pending_award_cannot_be_sold_before_its_refund() {
     for (sale, units) in [("whole", None), ("part", Some(40))] {
         chain.ok(TILL, award(TEA, sale, wallet(CAROL), 50));
         chain.fails(CAROL, sell(TEA, 1), "insufficient_balance");
-        chain.ok(TILL, record(TEA, &format!("refund {sale}"), Change::Reverse { sale: sale.into(), units }));
+        chain.ok(
+            TILL,
+            record(
+                TEA,
+                &format!("refund {sale}"),
+                Change::Reverse {
+                    sale: sale.into(),
+                    units,
+                },
+            ),
+        );
     }
     chain.pass(HOUR);
-    assert_eq!([chain.has(CAROL, asset(TEA)), chain.card(TEA, wallet(CAROL)).debt], [10, 0]);
+    assert_eq!(
+        [
+            chain.has(CAROL, asset(TEA)),
+            chain.card(TEA, wallet(CAROL)).debt
+        ],
+        [10, 0]
+    );
 }
 
 #[test]
 fn point_cannot_be_burnt_and_an_upgrade_accounts_for_earlier_burns() {
     let mut chain = Chain::unlisted();
-    let burn = Act::Burn { asset: POINT, units: 5 }.body();
-    let both = vec![chain.by(ALICE, burn.clone()), chain.by(COUNCIL, chain.upgrade(4, &SEATS).body())];
+    let burn = Act::Burn {
+        asset: POINT,
+        units: 5,
+    }
+    .body();
+    let both = vec![
+        chain.by(ALICE, burn.clone()),
+        chain.by(COUNCIL, chain.upgrade(4, &SEATS).body()),
+    ];
     chain.run_unchecked(&Modules, both);
     assert!(crate::check_invariants(&chain.state).is_err());
     chain.pass(1);
@@ -89,9 +159,14 @@ fn bridged_wmall_earns_no_dividends() {
     };
     let mut chain = Chain::listed(&[TEA]);
     let earning = chain.equity().earning;
-    let send =
-        Send { peer: [1; 32], to: account(TEA), units: 500, timeout_ms: DAY, reference: String::new() }
-            .body();
+    let send = Send {
+        peer: [1; 32],
+        to: account(TEA),
+        units: 500,
+        timeout_ms: DAY,
+        reference: String::new(),
+    }
+    .body();
     chain.ok(
         COUNCIL,
         Connect {
@@ -152,7 +227,15 @@ fn a_repeated_liquidation_leaves_the_holders_their_share() {
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 2500));
     chain.ok(CAROL, mint(TEA, 250));
     chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
-    (0..5).for_each(|_| _ = chain.code(BOB, Reserve::Liquidate { merchant: account(TEA) }.body()));
+    (0..5).for_each(|_| {
+        _ = chain.code(
+            BOB,
+            Reserve::Liquidate {
+                merchant: account(TEA),
+            }
+            .body(),
+        )
+    });
     assert!((54_000..54_200).contains(&chain.deposit(TEA).open.closing));
 }
 
@@ -161,14 +244,36 @@ fn cover_follows_scheduled_transfers_and_captured_holds() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(ALICE, buy(TEA, 9000));
     let asset = asset(TEA);
-    chain.ok(ALICE, Act::Schedule { asset, to: account(CAROL), units: 4000, at_ms: chain.time() + 5 }.body());
     chain.ok(
         ALICE,
-        Payment::Hold { asset, to: account(DAVE), units: 4000, duration_ms: DAY, note: Default::default() }
-            .body(),
+        Act::Schedule {
+            asset,
+            to: account(CAROL),
+            units: 4000,
+            at_ms: chain.time() + 5,
+        }
+        .body(),
+    );
+    chain.ok(
+        ALICE,
+        Payment::Hold {
+            asset,
+            to: account(DAVE),
+            units: 4000,
+            duration_ms: DAY,
+            note: Default::default(),
+        }
+        .body(),
     );
     chain.pass(10);
-    chain.ok(DAVE, Payment::Capture { hold: 1, units: 4000 }.body());
+    chain.ok(
+        DAVE,
+        Payment::Capture {
+            hold: 1,
+            units: 4000,
+        }
+        .body(),
+    );
     chain.ok(CAROL, sell(TEA, 4000));
     chain.ok(DAVE, sell(TEA, 4000));
 }
@@ -191,24 +296,56 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
     chain.ok(ALICE, buy(TEA, 5000));
-    let give = market::Quantity { asset: asset(TEA), units: 5000 };
-    let take = market::Quantity { asset: POINT, units: 1 };
+    let give = market::Quantity {
+        asset: asset(TEA),
+        units: 5000,
+    };
+    let take = market::Quantity {
+        asset: POINT,
+        units: 1,
+    };
     assert_eq!(
         chain.jointly(
             &[ALICE, BOB],
-            Market::Swap { with: account(BOB), give, take, reference: String::new() }.body()
+            Market::Swap {
+                with: account(BOB),
+                give,
+                take,
+                reference: String::new()
+            }
+            .body()
         ),
         0
     );
     chain.copy().ok(BOB, sell(TEA, 5000));
     chain.ok(TEA, offer(TEA, 1, BOB));
     chain.ok(BOB, accept(TEA));
-    chain.ok(BOB, Points::Return { merchant: account(TEA), units: 5000, reference: String::new() }.body());
+    chain.ok(
+        BOB,
+        Points::Return {
+            merchant: account(TEA),
+            units: 5000,
+            reference: String::new(),
+        }
+        .body(),
+    );
     chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
-    chain.ok(TEA, record(TEA, "lunch", Change::Redeem { member: MemberId([1; 16]), units: 2000 }));
+    chain.ok(
+        TEA,
+        record(
+            TEA,
+            "lunch",
+            Change::Redeem {
+                member: MemberId([1; 16]),
+                units: 2000,
+            },
+        ),
+    );
     chain.ok(DAVE, sell(TEA, 2000));
     chain.ok(TEA, offer(TEA, 1, CAROL));
-    [accept(TEA), sell(TEA, 3000)].into_iter().for_each(|body| chain.ok(CAROL, body));
+    [accept(TEA), sell(TEA, 3000)]
+        .into_iter()
+        .for_each(|body| chain.ok(CAROL, body));
 }
 
 #[test]
@@ -218,7 +355,13 @@ fn points_bought_from_the_basket_take_over_its_cover() {
     chain.ok(CAROL, mint(TEA, 250));
     chain.ok(
         BOB,
-        Reserve::Redeem { merchant: account(TEA), units: 200, limit: FUNDS, reference: String::new() }.body(),
+        Reserve::Redeem {
+            merchant: account(TEA),
+            units: 200,
+            limit: FUNDS,
+            reference: String::new(),
+        }
+        .body(),
     );
     chain.fails(CAROL, sell(TEA, 500), "empty_deposit");
     chain.ok(BOB, sell(TEA, 200));
@@ -236,7 +379,13 @@ fn after_the_claim_period_only_the_basket_reaches_its_cover() {
         chain.ok(TEA, take_excess(TEA, excess));
     }
     chain.fails(ALICE, sell(TEA, 100), "empty_deposit");
-    chain.ok(BOB, Reserve::Liquidate { merchant: account(TEA) }.body());
+    chain.ok(
+        BOB,
+        Reserve::Liquidate {
+            merchant: account(TEA),
+        }
+        .body(),
+    );
     assert!(chain.deposit(TEA).open.closing < 200);
 }
 
@@ -245,15 +394,40 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
     chain.ok(TEA, offer(TEA, 1, ALICE));
-    [accept(TEA), buy(TEA, 5000)].into_iter().for_each(|body| chain.ok(ALICE, body));
+    [accept(TEA), buy(TEA, 5000)]
+        .into_iter()
+        .for_each(|body| chain.ok(ALICE, body));
     let asset = asset(TEA);
-    let hold =
-        Payment::Hold { asset, to: account(BOB), units: 5000, duration_ms: HOUR, note: Default::default() }
-            .body();
-    let refund = record(TEA, "refund", Change::Reverse { sale: "sale".into(), units: None });
+    let hold = Payment::Hold {
+        asset,
+        to: account(BOB),
+        units: 5000,
+        duration_ms: HOUR,
+        note: Default::default(),
+    }
+    .body();
+    let refund = record(
+        TEA,
+        "refund",
+        Change::Reverse {
+            sale: "sale".into(),
+            units: None,
+        },
+    );
     for outside in [
-        Points::Return { merchant: account(TEA), units: 5000, reference: String::new() }.body(),
-        Act::Schedule { asset, to: account(BOB), units: 5000, at_ms: chain.time() + HOUR }.body(),
+        Points::Return {
+            merchant: account(TEA),
+            units: 5000,
+            reference: String::new(),
+        }
+        .body(),
+        Act::Schedule {
+            asset,
+            to: account(BOB),
+            units: 5000,
+            at_ms: chain.time() + HOUR,
+        }
+        .body(),
         hold.clone(),
     ] {
         let mut chain = chain.copy();
@@ -264,8 +438,16 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
     }
     chain.ok(ALICE, hold);
     chain.ok(TEA, award(TEA, "one", wallet(ALICE), 1));
-    chain
-        .ok(ALICE, Act::Schedule { asset, to: account(BOB), units: 1, at_ms: chain.time() + 9 * DAY }.body());
+    chain.ok(
+        ALICE,
+        Act::Schedule {
+            asset,
+            to: account(BOB),
+            units: 1,
+            at_ms: chain.time() + 9 * DAY,
+        }
+        .body(),
+    );
     for is_voided in [true, false] {
         let mut chain = chain.copy();
         if is_voided {
@@ -275,9 +457,24 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
         }
         chain.ok(
             ALICE,
-            Points::Return { merchant: account(TEA), units: 2000, reference: String::new() }.body(),
+            Points::Return {
+                merchant: account(TEA),
+                units: 2000,
+                reference: String::new(),
+            }
+            .body(),
         );
-        chain.ok(TEA, record(TEA, "lunch", Change::Redeem { member: MemberId([1; 16]), units: 2000 }));
+        chain.ok(
+            TEA,
+            record(
+                TEA,
+                "lunch",
+                Change::Redeem {
+                    member: MemberId([1; 16]),
+                    units: 2000,
+                },
+            ),
+        );
         chain.ok(DAVE, sell(TEA, 2000));
     }
 }

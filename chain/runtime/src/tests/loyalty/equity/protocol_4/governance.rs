@@ -12,7 +12,9 @@ fn association() -> Chain {
 fn agree(chain: &mut Chain, measures: Vec<Body>) -> u64 {
     chain.ok(SEATS[0], propose(Electorate::Seats, measures));
     let id = chain.association().proposals;
-    SEATS[..3].iter().for_each(|seat| chain.ok(*seat, vote(id, true)));
+    SEATS[..3]
+        .iter()
+        .for_each(|seat| chain.ok(*seat, vote(id, true)));
     chain.pass(1);
     id
 }
@@ -20,20 +22,37 @@ fn agree(chain: &mut Chain, measures: Vec<Body>) -> u64 {
 #[test]
 fn protective_measures_apply_at_once_and_failures_have_a_reason() {
     let mut chain = association();
-    let mixed = agree(&mut chain, vec![set_status(GATEWAY, Status::Suspended), admit(CAROL, Role::Holder)]);
+    let mixed = agree(
+        &mut chain,
+        vec![
+            set_status(GATEWAY, Status::Suspended),
+            admit(CAROL, Role::Holder),
+        ],
+    );
     chain.ok(GATEWAY, attest(CAROL, 1, "early"));
     agree(&mut chain, vec![set_status(GATEWAY, Status::Suspended)]);
     chain.fails(GATEWAY, attest(CAROL, 1, "late"), "Suspended");
     let doomed = agree(&mut chain, vec![set_status(DAVE, Status::Active)]);
     chain.pass(7 * DAY);
-    chain.fails(COUNCIL, Gov::Cancel { proposal: mixed }.body(), "needs_proposal");
+    chain.fails(
+        COUNCIL,
+        Gov::Cancel { proposal: mixed }.body(),
+        "needs_proposal",
+    );
     agree(&mut chain, vec![Gov::Cancel { proposal: mixed }.body()]);
     chain.wait(2 * DAY);
-    let outcome =
-        |id| (chain.proposal(id).stage, crate::result_code(chain.ask("gov", json!({ "failure": id }))).name);
+    let outcome = |id| {
+        (
+            chain.proposal(id).stage,
+            crate::result_code(chain.ask("gov", json!({ "failure": id }))).name,
+        )
+    };
     assert_eq!(
         [mixed, doomed].map(outcome),
-        [(Stage::Rejected, "proposal_cancelled"), (Stage::Failed, "not_member")]
+        [
+            (Stage::Rejected, "proposal_cancelled"),
+            (Stage::Failed, "not_member")
+        ]
     );
 }
 
@@ -46,7 +65,11 @@ fn a_member_moves_its_seat_to_a_new_key() {
     chain.ok(20, propose(Electorate::Seats, Vec::new()));
     chain.fails(23, vote(1, true), "no_seat");
     chain.ok(TEA, vote(1, true));
-    assert_eq!(chain.rotate(&[20, 21, 23, 24]), SEATS, "the old key is needed for a quorum");
+    assert_eq!(
+        chain.rotate(&[20, 21, 23, 24]),
+        SEATS,
+        "the old key is needed for a quorum"
+    );
     assert_eq!(chain.rotate(&[20, 21, 22, 23, 24]), [20, 21, 22, 24]);
 }
 
@@ -54,7 +77,9 @@ fn a_member_moves_its_seat_to_a_new_key() {
 fn an_election_needs_a_turnout_and_a_vacant_seat_gets_a_by_election() {
     let mut chain = association();
     chain.ok(TEA, Gov::Stand(chain.node(TEA, 24)).body());
-    [lock(1), elect(&[TEA])].into_iter().for_each(|body| chain.ok(NOODLE, body));
+    [lock(1), elect(&[TEA])]
+        .into_iter()
+        .for_each(|body| chain.ok(NOODLE, body));
     chain.pass(7 * DAY);
     assert_eq!(chain.rotate(&[20, 21, 22, 23, 24]), SEATS);
     chain.fails(TEA, elect(&[TEA]), "no_election");
@@ -67,19 +92,26 @@ fn an_election_needs_a_turnout_and_a_vacant_seat_gets_a_by_election() {
 #[test]
 fn incumbents_keep_the_seats_that_nobody_won_also_on_a_successor() {
     let mut chain = association();
-    [Gov::Stand(chain.node(TEA, 20)).body(), elect(&[TEA])].into_iter().for_each(|body| chain.ok(TEA, body));
+    [Gov::Stand(chain.node(TEA, 20)).body(), elect(&[TEA])]
+        .into_iter()
+        .for_each(|body| chain.ok(TEA, body));
     chain.pass(7 * DAY);
     assert_eq!(chain.rotate(&SEATS), SEATS);
     chain.succeed(24..30);
     let seats = Vec::from_iter(24..30);
     assert_eq!(chain.rotate(&seats), seats);
-    assert_eq!(chain.resolve(vec![admit(CAROL, Role::Holder)], &seats), Stage::Executed);
+    assert_eq!(
+        chain.resolve(vec![admit(CAROL, Role::Holder)], &seats),
+        Stage::Executed
+    );
 }
 
 #[test]
 fn each_unlock_keeps_its_date() {
     let mut chain = Chain::listed(&[TEA]);
-    [lock(100), lock(70)].into_iter().for_each(|body| chain.ok(TEA, body));
+    [lock(100), lock(70)]
+        .into_iter()
+        .for_each(|body| chain.ok(TEA, body));
     let mut chain = chain.upgraded();
     let before = chain.has(TEA, WMALL);
     chain.pass(20 * DAY);
@@ -124,7 +156,14 @@ fn an_incumbent_cannot_win_a_by_election() {
 fn an_incumbent_leaves_when_another_member_of_its_group_wins() {
     let mut chain = Chain::listed(&[TEA, NOODLE]).upgraded();
     for who in [TEA, NOODLE] {
-        chain.ok(COUNCIL, Gov::SetGroup { member: account(who), group: "food".into() }.body());
+        chain.ok(
+            COUNCIL,
+            Gov::SetGroup {
+                member: account(who),
+                group: "food".into(),
+            }
+            .body(),
+        );
     }
     chain.ok(COUNCIL, Gov::HandOver.body());
     for (who, node) in [(NOODLE, 20), (TEA, 24)] {

@@ -61,7 +61,10 @@ struct Model {
 type Expected = (u8, Body, bool);
 
 fn lines(units: [i64; 2]) -> Vec<(&'static str, u32)> {
-    SKUS.into_iter().zip(units.map(|units| units as u32)).filter(|line| line.1 > 0).collect()
+    SKUS.into_iter()
+        .zip(units.map(|units| units as u32))
+        .filter(|line| line.1 > 0)
+        .collect()
 }
 
 fn value(prices: [i64; 2], units: [i64; 2]) -> i64 {
@@ -75,13 +78,20 @@ impl Model {
     }
 
     fn reward(&mut self, seller: u8, customer: u8, fee: i64) {
-        let Some(elapsed) = self.since.map(|since| self.now - since) else { return };
+        let Some(elapsed) = self.since.map(|since| self.now - since) else {
+            return;
+        };
         let rate = 8000 / 2u64.pow((elapsed / HALF_LIFE) as u32);
         let rate = rate - rate / 2 * (elapsed % HALF_LIFE) / HALF_LIFE;
         let total = (fee - fee / 2 - fee / 5 - 2).max(0) / 2 * (ONE_WMALL * rate / 10_000) as i64;
         let inviter = self.referrers.get(&customer).map(|who| (*who, 20, 1));
-        for (who, percent, pool) in [(seller, 35, 0), (customer, 35, 0)].into_iter().chain(inviter) {
-            let units = self.funds[pool].into_iter().fold(total * percent / 100, i64::min);
+        for (who, percent, pool) in [(seller, 35, 0), (customer, 35, 0)]
+            .into_iter()
+            .chain(inviter)
+        {
+            let units = self.funds[pool]
+                .into_iter()
+                .fold(total * percent / 100, i64::min);
             self.funds[pool] = self.funds[pool].map(|left| left - units);
             *self.claimable.entry(who).or_default() += units;
         }
@@ -94,29 +104,56 @@ impl Model {
             Some(sale) if sale.from_ms <= self.now && self.now < sale.until_ms => sale.price as i64,
             _ => LIST[at],
         });
-        let places = self.services.map(|is_service| if is_service { 0 } else { place });
+        let places = self
+            .services
+            .map(|is_service| if is_service { 0 } else { place });
         let goods = value(prices, kept);
-        let mut deal = Deal { buyer, prices, places, kept, goods, has_coupon: choice > 1, ..Deal::default() };
-        let mut is_ok =
-            goods > 0 && !self.blocked.contains(&buyer) && (!deal.has_coupon || self.coupon.is_some());
+        let mut deal = Deal {
+            buyer,
+            prices,
+            places,
+            kept,
+            goods,
+            has_coupon: choice > 1,
+            ..Deal::default()
+        };
+        let mut is_ok = goods > 0
+            && !self.blocked.contains(&buyer)
+            && (!deal.has_coupon || self.coupon.is_some());
         if let Some(coupon) = self.coupon.as_ref().filter(|_| deal.has_coupon) {
-            let users = self.deals.iter().filter(|deal| deal.has_coupon).map(|deal| deal.buyer);
+            let users = self
+                .deals
+                .iter()
+                .filter(|deal| deal.has_coupon)
+                .map(|deal| deal.buyer);
             is_ok &= self.now < coupon.until_ms && goods >= coupon.min_total as i64;
-            is_ok &= coupon.max_uses.is_none_or(|max| users.clone().count() < max as usize);
-            is_ok &=
-                coupon.per_buyer.is_none_or(|max| users.filter(|who| *who == buyer).count() < max as usize);
+            is_ok &= coupon
+                .max_uses
+                .is_none_or(|max| users.clone().count() < max as usize);
+            is_ok &= coupon
+                .per_buyer
+                .is_none_or(|max| users.filter(|who| *who == buyer).count() < max as usize);
             deal.discount = match coupon.discount {
                 Discount::Amount(units) => goods.min(units as i64),
                 Discount::Share(bps) => goods * i64::from(bps) / 10_000,
             };
         }
         let has_goods = (0..2).any(|at| kept[at] > 0 && !self.services[at]);
-        deal.postage =
-            if has_goods && place == 0 && goods - deal.discount < 40_000 { self.postage } else { 0 };
-        let first = self.referrers.get(&buyer).copied().filter(|who| *who != TEA);
+        deal.postage = if has_goods && place == 0 && goods - deal.discount < 40_000 {
+            self.postage
+        } else {
+            0
+        };
+        let first = self
+            .referrers
+            .get(&buyer)
+            .copied()
+            .filter(|who| *who != TEA);
         deal.referrers = [
             first,
-            first.and_then(|first| self.referrers.get(&first).copied()).filter(|_| self.has_second_level),
+            first
+                .and_then(|first| self.referrers.get(&first).copied())
+                .filter(|_| self.has_second_level),
         ];
         self.move_stock(&deal, kept, [-1, 1]);
         is_ok &= (0..2).all(|at| kept[at] == 0 || self.stock[places[at]][at][0] >= 0);
@@ -129,7 +166,12 @@ impl Model {
         let purchase = purchase(&lines(kept)).into();
         (
             buyer,
-            if choice == 0 { Mall::Place(purchase) } else { Mall::Checkout { purchase, choices } }.body(),
+            if choice == 0 {
+                Mall::Place(purchase)
+            } else {
+                Mall::Checkout { purchase, choices }
+            }
+            .body(),
             is_ok,
         )
     }
@@ -151,7 +193,9 @@ impl Model {
         self.add(TEA, POINT, kept - commission - kept / 50);
         self.reward(TEA, deal.buyer, kept / 50);
         if kept >= 10_000 && deal.stage != 5 && self.conduct.entry(deal.buyer).or_default()[0] < 3 {
-            [TEA, deal.buyer].into_iter().for_each(|who| self.conduct.entry(who).or_default()[0] += 1);
+            [TEA, deal.buyer]
+                .into_iter()
+                .for_each(|who| self.conduct.entry(who).or_default()[0] += 1);
         }
         deal.stage = 6;
     }
@@ -190,12 +234,17 @@ impl Model {
                 } else {
                     (deal.goods - left) * (deal.goods - deal.discount) / deal.goods
                 };
-                (FINANCE, Step::Refund { restock: true }, if left == 0 { 6 } else { 3 })
+                (
+                    FINANCE,
+                    Step::Refund { restock: true },
+                    if left == 0 { 6 } else { 3 },
+                )
             }
             _ => {
                 let refund = (paid - deal.refunded) * choice / 3;
-                self.conduct.entry(if choice > 1 { TEA } else { deal.buyer }).or_default()[1] +=
-                    u64::from(choice != 1 && paid > deal.refunded);
+                self.conduct
+                    .entry(if choice > 1 { TEA } else { deal.buyer })
+                    .or_default()[1] += u64::from(choice != 1 && paid > deal.refunded);
                 deal.refunded += refund;
                 (ARBITER, ruling(refund as u64, 0), 6)
             }
@@ -235,8 +284,8 @@ impl Model {
             }
             1 => {
                 let from_ms = self.now + c as u64 * 10 * MINUTE;
-                let is_running =
-                    self.sales[at].is_some_and(|sale| sale.from_ms <= self.now && self.now < sale.until_ms);
+                let is_running = self.sales[at]
+                    .is_some_and(|sale| sale.from_ms <= self.now && self.now < sale.until_ms);
                 self.sales[at] = (b > 0).then_some(SalePrice {
                     price: 4001 * b as u64,
                     from_ms,
@@ -245,12 +294,19 @@ impl Model {
                 is_ok = 4001 * b < LIST[at] && !(is_running && b > 0 && c > 0);
                 Mall::SetSales {
                     merchant,
-                    markdowns: vec![Markdown { sku: SKUS[at].into(), sale: self.sales[at] }],
+                    markdowns: vec![Markdown {
+                        sku: SKUS[at].into(),
+                        sale: self.sales[at],
+                    }],
                 }
             }
             2 => {
                 self.services[at] = b == 0;
-                Mall::SetServices { merchant, skus: vec![SKUS[at].into()], is_service: b == 0 }
+                Mall::SetServices {
+                    merchant,
+                    skus: vec![SKUS[at].into()],
+                    is_service: b == 0,
+                }
             }
             3 | 4 => {
                 let discount = [
@@ -272,14 +328,25 @@ impl Model {
                 Mall::SetCoupon { merchant, coupon }
             }
             5 => {
-                is_ok = self.coupon.as_mut().map(|coupon| coupon.until_ms = 0).is_some();
-                Mall::EndCoupon { merchant, code: "save5".into() }
+                is_ok = self
+                    .coupon
+                    .as_mut()
+                    .map(|coupon| coupon.until_ms = 0)
+                    .is_some();
+                Mall::EndCoupon {
+                    merchant,
+                    code: "save5".into(),
+                }
             }
             6 => {
                 is_ok = self.deals.iter().any(|deal| deal.buyer == buyer);
                 self.blocked.remove(&buyer);
                 self.blocked.extend((a == 0).then_some(buyer));
-                Mall::Block { merchant, buyer: account(buyer), is_blocked: a == 0 }
+                Mall::Block {
+                    merchant,
+                    buyer: account(buyer),
+                    is_blocked: a == 0,
+                }
             }
             _ => {
                 let place = b as usize % 2;
@@ -289,7 +356,10 @@ impl Model {
                     7 => (Movement::Receipt, available + units),
                     8 => (Movement::Count, units - reserved),
                     9 => (Movement::WriteOff, available - units),
-                    _ => (Movement::MoveTo(PLACES[1 - place].into()), available - units),
+                    _ => (
+                        Movement::MoveTo(PLACES[1 - place].into()),
+                        available - units,
+                    ),
                 };
                 self.stock[place][at][0] = left;
                 self.stock[1 - place][at][0] += if kind == 10 { units } else { 0 };
@@ -327,38 +397,64 @@ impl Model {
                 let is_ok = self.add(funder, WMALL, -units) && b > 0;
                 (
                     if b > 0 { funder } else { TEA },
-                    Growth::Fund { pool, units: units as u64, reference: String::new() }.body(),
+                    Growth::Fund {
+                        pool,
+                        units: units as u64,
+                        reference: String::new(),
+                    }
+                    .body(),
                     is_ok,
                 )
             }
             14 => {
                 let excess = self.funds[at][0] - self.funds[at][1];
                 self.funds[at][0] -= excess;
-                (funder, Growth::Reclaim { pool }.body(), self.add(funder, WMALL, excess) && excess > 0)
+                (
+                    funder,
+                    Growth::Reclaim { pool }.body(),
+                    self.add(funder, WMALL, excess) && excess > 0,
+                )
             }
             15 | 16 => {
                 let referrer = PEOPLE[b as usize];
                 let is_ok = *self.referrers.entry(who).or_insert(referrer) == referrer;
-                (who, invited_by(referrer), is_ok && self.referrers.get(&referrer) != Some(&who))
+                (
+                    who,
+                    invited_by(referrer),
+                    is_ok && self.referrers.get(&referrer) != Some(&who),
+                )
             }
             17 => {
                 let units = self.claimable.remove(&who).unwrap_or(0);
-                (who, Growth::Claim.body(), self.add(who, WMALL, units) && units > 0)
+                (
+                    who,
+                    Growth::Claim.body(),
+                    self.add(who, WMALL, units) && units > 0,
+                )
             }
             18 => {
                 self.is_sharing = a > 1;
                 (
                     TEA,
-                    Mall::ShareSales { provider: self.is_sharing.then(|| account(PROVIDER)) }.body(),
+                    Mall::ShareSales {
+                        provider: self.is_sharing.then(|| account(PROVIDER)),
+                    }
+                    .body(),
                     !(self.is_sharing && self.is_provider_barred),
                 )
             }
             19 => {
                 self.price_per_level = 9000 * a;
-                let [market, category, product] = [1, 2, 3].map(|level| level * self.price_per_level as u64);
+                let [market, category, product] =
+                    [1, 2, 3].map(|level| level * self.price_per_level as u64);
                 (
                     if b > 0 { PROVIDER } else { TEA },
-                    Mall::OfferReports(ReportPrices { market, category, product }).body(),
+                    Mall::OfferReports(ReportPrices {
+                        market,
+                        category,
+                        product,
+                    })
+                    .body(),
                     b > 0 && !self.is_provider_barred,
                 )
             }
@@ -372,7 +468,8 @@ impl Model {
                 self.licence = (level.max(self.licence.0), self.licence.1 + price);
                 self.add(PROVIDER, POINT, price - price / 50);
                 self.reward(PROVIDER, NOODLE, price / 50);
-                let detail = [Detail::Market, Detail::Category, Detail::Product][level as usize - 1];
+                let detail =
+                    [Detail::Market, Detail::Category, Detail::Product][level as usize - 1];
                 (
                     NOODLE,
                     buy_report(self.report_ms, detail),
@@ -384,33 +481,53 @@ impl Model {
                 (COUNCIL, admit_provider(a > 0), true)
             }
             21 => self.place(buyer, numbers),
-            _ => self.advance(numbers).unwrap_or_else(|| self.place(buyer, numbers)),
+            _ => self
+                .advance(numbers)
+                .unwrap_or_else(|| self.place(buyer, numbers)),
         }
     }
 
     fn assert_matches(&self, chain: &Chain) {
         let merchant = account(TEA);
         for (&(who, asset), units) in &self.balances {
-            assert_eq!(chain.has(who, asset) as i64, *units, "asset {asset} of {who}");
+            assert_eq!(
+                chain.has(who, asset) as i64,
+                *units,
+                "asset {asset} of {who}"
+            );
             assert_eq!(
                 chain.contributor(who).claimable as i64,
                 self.claimable.get(&who).copied().unwrap_or(0)
             );
         }
         let mut stock = [[[0; 2]; 2]; 2];
-        for found in chain
-            .mall::<Vec<mall::LocalStock>>(Query::Inventory { merchant, skus: SKUS.map(Into::into).into() })
-        {
+        for found in chain.mall::<Vec<mall::LocalStock>>(Query::Inventory {
+            merchant,
+            skus: SKUS.map(Into::into).into(),
+        }) {
             stock[usize::from(found.location == PLACES[1])][usize::from(found.sku == SKUS[1])] =
                 [found.stock.available as i64, found.stock.reserved as i64];
         }
-        assert_eq!(stock, self.stock.map(|place| place.map(|counts| counts.map(|units| units.max(0)))));
+        assert_eq!(
+            stock,
+            self.stock
+                .map(|place| place.map(|counts| counts.map(|units| units.max(0))))
+        );
         for (who, counts) in &self.conduct {
-            let query = if *who == TEA { Query::ShopRating } else { Query::BuyerRating };
+            let query = if *who == TEA {
+                Query::ShopRating
+            } else {
+                Query::BuyerRating
+            };
             let conduct = chain.mall::<CreditRating>(query(account(*who))).conduct;
             assert_eq!([conduct.closed, conduct.lost_disputes], *counts);
         }
-        assert_eq!(chain.mall::<Option<AccountId>>(Query::Sharing(merchant)).is_some(), self.is_sharing);
+        assert_eq!(
+            chain
+                .mall::<Option<AccountId>>(Query::Sharing(merchant))
+                .is_some(),
+            self.is_sharing
+        );
     }
 }
 
@@ -422,9 +539,13 @@ fn random_histories_of_protocol_4_match_the_model() {
     base.sell_to(buyers.map(|who| (who, vec![("pin", 1)])));
     let report_ms = base.provider_reports()[0].until_ms;
     base.pass_until(report_ms);
-    let holdings =
-        PEOPLE.into_iter().chain([NOODLE, PROVIDER, 12, 15]).flat_map(|who| [(who, POINT), (who, WMALL)]);
-    let balances = holdings.map(|(who, asset)| ((who, asset), base.has(who, asset) as i64)).collect();
+    let holdings = PEOPLE
+        .into_iter()
+        .chain([NOODLE, PROVIDER, 12, 15])
+        .flat_map(|who| [(who, POINT), (who, WMALL)]);
+    let balances = holdings
+        .map(|(who, asset)| ((who, asset), base.has(who, asset) as i64))
+        .collect();
     let mut first = Model {
         balances,
         stock: [[[10, 0]; 2], [[0; 2]; 2]],
@@ -447,8 +568,11 @@ fn random_histories_of_protocol_4_match_the_model() {
             model.now = chain.time() + 1;
             let kind = (random[1] % (2 * KINDS)).min(KINDS);
             let mut next = model.clone();
-            let (sender, body, is_ok) =
-                next.apply(kind, ALICE + random[2] % 2, [3, 4, 5].map(|at| i64::from(random[at] % 4)));
+            let (sender, body, is_ok) = next.apply(
+                kind,
+                ALICE + random[2] % 2,
+                [3, 4, 5].map(|at| i64::from(random[at] % 4)),
+            );
             let code = chain.code(sender, body.clone());
             assert_eq!(
                 code == 0,
@@ -465,7 +589,9 @@ fn random_histories_of_protocol_4_match_the_model() {
         partial_refunds += model
             .deals
             .iter()
-            .filter(|deal| deal.discount > 0 && (1..deal.goods).contains(&value(deal.prices, deal.kept)))
+            .filter(|deal| {
+                deal.discount > 0 && (1..deal.goods).contains(&value(deal.prices, deal.kept))
+            })
             .count();
     }
     assert!(
