@@ -213,33 +213,39 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         .unwrap()
         .count();
     assert!(parts > 0, "it did not begin with a snapshot");
-    let end_lying =
-        |chain: &Chain| BTreeSet::from_iter((0..3).flat_map(|i| lying::end(&chain.data(i))));
-    let mut lies = end_lying(&chain);
+    let lies = end_lying(&chain);
     assert!(lies.is_superset(&["file", "snapshot"].into()), "{lies:?}");
-    // No blocks are fetched if the newest checkpoint has a snapshot, or if consensus messages suffice to catch up.
-    for absence in 0.. {
-        assert!(absence < 10, "the validator never fetched blocks: {lies:?}");
-        chain.stop(3).await;
-        for _ in 0..2 + 3 * absence {
-            chain.put(0, nonce..nonce + 1).await;
-            nonce += 1;
-        }
-        let height = chain.wait(0, "some blocks", |_| true).await.final_height;
-        (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
-        chain.start(3);
-        chain
-            .wait(3, "it has caught up", |s| {
-                s.state == "active" && s.final_height >= height
-            })
-            .await;
-        lies.extend(end_lying(&chain));
-        if lies.is_superset(&["blocks", "checkpoint"].into()) {
-            break;
-        }
-    }
     chain.put(3, nonce..nonce + 2).await;
-    for i in 0..4 {
-        chain.stop(i).await;
-    }
+    chain.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missed_blocks_are_fetched_although_every_peer_lies_first() {
+    let mut chain = Chain::new(4);
+    (0..4).for_each(|i| chain.start(i));
+    chain.put(3, 0..1).await;
+    chain.stop(3).await;
+    chain.grow(1..13).await;
+    let height = chain.wait(0, "some blocks", |_| true).await.final_height;
+
+    // Peers queue their votes for an absent validator, and keep the batches that are not archived.
+    // Consensus could then catch up before a block is fetched. So this chain has no archive, and a
+    // restart empties the queues.
+    chain.stop_all().await;
+    (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
+    (0..4).for_each(|i| chain.start(i));
+    chain
+        .wait(3, "it has caught up", |s| {
+            s.state == "active" && s.final_height >= height
+        })
+        .await;
+
+    assert_eq!(end_lying(&chain), ["blocks", "checkpoint"].into());
+    chain.put(3, 13..15).await;
+    chain.stop_all().await;
+}
+
+/// Returns the kinds of response that the first three validators have forged.
+fn end_lying(chain: &Chain) -> BTreeSet<&'static str> {
+    (0..3).flat_map(|i| lying::end(&chain.data(i))).collect()
 }
