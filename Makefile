@@ -3,18 +3,16 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
-
-# TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
-export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
+.PHONY: help app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs program tool-cache nextest test-rest
 
 export CARGO ?= cargo
-PROFILE := --profile ci
 # These crates enable features for tests in the others.
-UNRELEASED := wmall-tests wmall-benches wmall-rbft-sim wmall-codegen
+UNRELEASED := wmall-tests wmall-fuzz wmall-benches wmall-rbft-sim wmall-codegen
 RELEASED := --workspace $(addprefix --exclude ,$(UNRELEASED))
-BIN     := $(CURDIR)/target/ci/wmall
-RELEASE := $(CURDIR)/target/release/wmall
+TARGET  := $(abspath $(or $(CARGO_TARGET_DIR),target))
+BIN     := $(TARGET)/debug/wmall
+RELEASE := $(TARGET)/release/wmall
+NEXTEST := 0.9.143
 DENY    := 0.20.2
 HELM    := 4.2.0
 KUBE    := 1.34
@@ -23,23 +21,25 @@ GARAGE  := 2.2.0
 MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31
 PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
-# Prebuilt tools, for this checkout only.
-TOOLS   := $(CURDIR)/target/tools
+# Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
+TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
 # Directory of input files for `make test-real`.
 DATA    ?=
 # invoices.csv of the Online Retail data set. If it exists, `make test-real` imports it, and replays the first month of
 # the files next to it in the mall. `make soak` replays the year. See docs/testing.md.
 INVOICES ?= $(if $(DATA),$(wildcard $(DATA)/../retail/invoices.csv))
-# The last release, and its directory in tests/releases.
-LAST    := 929e7272
-LAST_DIR := v0_2_0
+export WMALL_DATA = $(abspath $(DATA))
+export WMALL_INVOICES = $(abspath $(INVOICES))
+# The last release.
+LAST    := 90a1761a
 # An earlier release and its binary, for `make bench BENCH=older`.
 OLD     ?= 11ddd0a
-OLD_BIN ?= $(CURDIR)/target/older/$(OLD)-release/wmall
-RUN      = WMALL_DATA=$(abspath $(DATA)) WMALL_INVOICES=$(abspath $(INVOICES)) ./tests/run.sh
-# The tiers of `make one`, and those that `make test-all` runs after `make test`.
-one: TIERS ?= test
-test-all: TIERS ?= test-all
+OLD_BIN ?= $$(PROFILE=release ./tests/older.sh $(OLD))/wmall
+HAS_NEXTEST = $(shell $(CARGO) nextest show-config version >/dev/null 2>&1 && echo yes)
+RUN      = $(CARGO) nextest run $(addprefix -j,$(WMALL_LANES))
+SOAK     = $(RUN) --profile soak --run-ignored all
+# The nextest profile of `test-all` and `one`. TIERS=real adds that tier, and TIERS=soak adds both.
+SUITE   ?= $(if $(findstring soak,$(TIERS)),soak,$(if $(findstring real,$(TIERS)),ci,all))
 # Iteration counts and first seed for `make soak`.
 ROUNDS  ?= 200
 CUTS    ?= 2000
@@ -52,58 +52,68 @@ FROM    ?= 0
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
-demo: tools ## Start a local cluster, upload files, kill a node, then download and verify them
-	./tests/cargo.sh build --workspace --bin wmall
+demo: program ## Start a local cluster, upload files, kill a node, then download and verify them
 	$(BIN) devnet demo $(FILES)
 
-build: tools # Build the programs and all tests
-	./tests/build.sh >/dev/null
+program: tools # Build wmall with the features of the tests, so that both share their dependencies
+	$(CARGO) build --bin wmall
 
-test: tools ## Run unit tests, a short simulation and the main cluster tests (no root needed)
-	@$(RUN) test
+build: tools # Build wmall and all tests
+	$(CARGO) test --no-run
+
+test: tools ## Run the unit tests and one journey per area (no root needed)
+	$(if $(HAS_NEXTEST),$(RUN) --status-level slow && $(CARGO) test --doc --quiet,$(CARGO) test)
 
 # The pattern passes through the environment, so that neither make nor the shell expands it.
 unexport T
-one codecs record-chains: export CARGO_INCREMENTAL ?= 1
 one: export PATTERN := $(value T)
-one: ## Build and run only the tests whose names match: make one T=PATTERN [TIERS=test,test-all,soak]
+one: nextest ## Run the tests whose names match a regular expression: make one T=PATTERN [TIERS=real,soak]
 	@test -n "$$PATTERN" || { echo "T is not set; usage: make one T=PATTERN" >&2; exit 2; }
-	@$(RUN) $(TIERS) "$$PATTERN"
+	$(RUN) --profile $(SUITE) --run-ignored all -E "test(/$$PATTERN/)"
 
-test-all: test-tools test ## Run `make test`, then the tests that need external programs or root
+test-all: test test-rest ## Run `make test`, then the other scenarios, some of which need external programs or root
+
+test-rest: test-tools # The second half of `test-all`
 	./tests/older.sh $(LAST)
-	@$(RUN) $(TIERS)
+	$(RUN) --profile $(SUITE) --run-ignored only
+	@grep -o 'SKIPPED: .*' target/nextest/$(SUITE)/junit.xml | sort | uniq -c || true
 
-test-real: tools $(if $(INVOICES),sdk-tools) ## Upload, download and verify your own files: make test-real DATA=directory
+test-real: tools nextest $(if $(INVOICES),sdk-tools) ## Upload, download and verify your own files: make test-real DATA=directory
 	@test -n "$(DATA)" || { echo "DATA is not set; usage: make test-real DATA=directory" >&2; exit 2; }
-	@$(RUN) real
+	$(RUN) --profile real --run-ignored only
 
-test-deploy: deploy-tools build ## Test the Debian package, containers, Helm chart and scripts (needs root)
+test-deploy: deploy-tools program ## Test the Debian package, containers, Helm chart and scripts (needs root)
 	@# Reuses the test binary. `make dist` builds the release binary.
 	PATH="$(TOOLS)/helm/bin:$(TOOLS)/kube/bin:$(TOOLS)/hadolint/bin:$$PATH" ./deploy/test.sh $(BIN)
 
-s3-conformance: tools ## Run a checkout of ceph/s3-tests against a gateway: make s3-conformance S3TESTS=directory
+s3-conformance: program ## Run a checkout of ceph/s3-tests against a gateway: make s3-conformance S3TESTS=directory
 	@test -f "$(S3TESTS)/pytest.ini" || { echo "usage: make s3-conformance S3TESTS=checkout-of-ceph/s3-tests" >&2; exit 2; }
-	./tests/cargo.sh build --workspace --bin wmall
 	python3 -m venv $(TOOLS)/s3-tests
 	$(TOOLS)/s3-tests/bin/pip install -q -r "$(S3TESTS)/requirements.txt" -c tests/s3/requirements.txt pytest-timeout minio==7.2.20
 	PATH="$(TOOLS)/s3-tests/bin:$$PATH" ./tests/s3/conformance.sh $(or $(SERVER),$(BIN)) "$(S3TESTS)" target/s3-conformance
 
 quick: tools ## Run the fast tests, without cluster tests or simulation
-	@$(RUN) test '^(wmall|repository)'
+	$(CARGO) test --lib --bins --test repository
 
 check: check-rust check-scripts compat ## Check formatting, lints, types, rustdoc and the public API without changing files
 
+# Clippy replaces the wrapper of .cargo/config.toml. An argument with this checkout's path keeps it from reusing the
+# results of another checkout.
+LINTS = -Dwarnings --remap-path-prefix=$(CURDIR)=.
+
 check-rust:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy $(PROFILE) --workspace --all-targets -- -D warnings
+	@# The features add the fuzzers and the benchmarks of other stores.
+	$(CARGO) clippy --all-targets --all-features -- $(LINTS)
 	@# The links of the crates that `rustdoc` leaves out. With the variables of `cargo clippy`, rustdoc reuses its work.
-	RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
-	  RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) --no-deps -p wmall-cli $(addprefix -p ,$(UNRELEASED))
+	RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=$$(printf %s__CLIPPY_HACKERY__ $(LINTS)) \
+	  RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --all-features -p wmall-cli $(addprefix -p ,$(UNRELEASED))
+	$(CARGO) build --bin wmall-codegen
+	$(TARGET)/debug/wmall-codegen --check
 
 check-scripts: sdk-tools
-	$(TOOLS)/python/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail tests/compat tests/releases client/python
-	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src examples ../../tests/compat
+	$(TOOLS)/python/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases client/python
+	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TARGET)/mypy src examples ../../tests/ci ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/tsc -p client/js/app
 	client/js/app/build.sh target/app
@@ -114,35 +124,34 @@ check-scripts: sdk-tools
 	@diff -r target/contracts client/contracts/build || { echo "the compiled contracts are out of date; run \`make contracts\`" >&2; exit 1; }
 
 rustdoc: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
-	$(CARGO) check $(PROFILE) $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
-	rm -f target/doc/*.json
-	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) $(RELEASED) --lib --no-deps --quiet
+	$(CARGO) check $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
+	rm -f $(TARGET)/doc/*.json
+	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(RELEASED) --lib --no-deps --quiet
 
-compat: rustdoc ## Compare the public Rust API with the last release
-	python3 -B tests/compat/api.py target/doc tests/releases/$(LAST_DIR)
+compat: rustdoc ## Compare the public Rust API with the releases
+	python3 -B tests/compat/api.py $(TARGET)/doc tests/releases/v*
 
-docs: tools ## Build the manual in target/book, and check its links
-	./tests/cargo.sh build --workspace --bin wmall
+docs: program tool-cache ## Build the manual in target/book, and check its links
 	./docs/build.sh $(BIN)
 
-record-chains: ## Record the ledger's test chains under an unreleased protocol: make record-chains PROTOCOL=4
-	@test -n "$(PROTOCOL)" || { echo "PROTOCOL is not set; usage: make record-chains PROTOCOL=4" >&2; exit 2; }
+RUNTIME_TESTS = $(CARGO) test -p wmall-chain-runtime --lib --
+record-chains: ## Record the ledger's test chains under an unreleased protocol: make record-chains PROTOCOL=5
+	@test -n "$(PROTOCOL)" || { echo "PROTOCOL is not set; usage: make record-chains PROTOCOL=5" >&2; exit 2; }
 	rm -rf target/recordings
 	@# Tests that expect another protocol fail here. Their chains are recorded up to that point.
-	tests=$$(./tests/build.sh ^wmall_chain_runtime:: | cut -f2); \
 	for first in $$(($(PROTOCOL) - 1)) $(PROTOCOL); do \
 	  WMALL_RECORD=$$first WMALL_LEDGERS=30 PROPTEST_MAX_SHRINK_ITERS=0 PROPTEST_DISABLE_FAILURE_PERSISTENCE=1 \
-	    "$$tests" --skip recorded:: --skip golden:: >/dev/null || true; \
+	    $(RUNTIME_TESTS) --skip recorded:: --skip golden:: >/dev/null || true; \
 	done; \
-	WMALL_PROTOCOL=$(PROTOCOL) "$$tests" --ignored select_recordings && "$$tests" recorded::
+	WMALL_PROTOCOL=$(PROTOCOL) $(RUNTIME_TESTS) --ignored manual_select_recordings && $(RUNTIME_TESTS) recorded::
 
 fix: ## Apply automatic lint and formatting fixes
-	$(CARGO) clippy $(PROFILE) --workspace --all-targets --fix --allow-dirty
+	$(CARGO) clippy --all-targets --all-features --fix --allow-dirty
 	$(CARGO) fmt --all
 
 codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust types
-	./tests/cargo.sh build --workspace --bin wmall-codegen
-	target/ci/wmall-codegen
+	$(CARGO) build --bin wmall-codegen
+	$(TARGET)/debug/wmall-codegen
 
 app: sdk-tools ## Bundle the phone wallet and the till screen into the explorer's assets
 	client/js/app/build.sh client/explorer/assets/app
@@ -151,16 +160,14 @@ contracts: sdk-tools ## Compile the example contracts and the Solidity contracts
 	node client/contracts/build.mjs client/contracts/build
 
 audit: ## Check the licences, sources and bans of all dependencies
-	@command -v cargo-deny >/dev/null || test -x $(TOOLS)/bin/cargo-deny \
-	  || python3 -m pip install -q --no-deps --only-binary :all: --require-hashes --target $(TOOLS) -r tests/tools.txt \
+	@command -v cargo-deny >/dev/null || $(call pip,cargo-deny,tests/tools.txt,--no-deps --require-hashes) \
 	  || $(CARGO) install --locked cargo-deny@$(DENY)
 	$(CARGO) fetch --locked
-	PATH="$$PATH:$(TOOLS)/bin" $(CARGO) deny --offline check bans licenses sources
+	PATH="$$PATH:$(TOOLS)/cargo-deny/bin" $(CARGO) deny --offline check bans licenses sources
 
 bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
 	$(CARGO) build --release -p wmall-cli
-	$(if $(filter older,$(BENCH)),test -x $(OLD_BIN) || PROFILE=release ./tests/older.sh $(OLD))
-	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) WMALL_OLD_BIN=$(OLD_BIN) \
+	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state wan,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
@@ -173,37 +180,35 @@ bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 min
 	WMALL_SECONDS=300 $(MAKE) bench BENCH=archive
 
 peers: # Install the stores that the benchmarks compare with. One that fails to install is reported as missing.
-	-test -x $(TOOLS)/peers/bin/minio \
-	  || micromamba create -y -q -p $(TOOLS)/peers -c conda-forge seaweedfs=$(WEED) garage=$(GARAGE) minio-server=$(MINIO)
+	-$(call conda,peers,seaweedfs=$(WEED) garage=$(GARAGE) minio-server=$(MINIO))
 
 vectors: ## Check the test vectors of docs/formats.md with an independent implementation
-	@test -d $(TOOLS)/vectors || python3 -m pip install -q --only-binary :all: --target $(TOOLS)/vectors -r tests/vectors/requirements.txt
+	@$(call pip,vectors,tests/vectors/requirements.txt)
 	for name in receipts consensus ledger; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
 SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills models retail seeds)
 .PHONY: $(SOAKS)
 soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/testing.md has the pieces and results
 $(SOAKS): test-tools
-$(SOAKS): export WMALL_LOGS = $(CURDIR)/target/test-logs/$@
 
 soak-tests:
-	WMALL_ROUNDS=$(ROUNDS) $(RUN) soak
+	WMALL_ROUNDS=$(ROUNDS) $(SOAK) soak_ when_everything_is_killed random_incidents after_each_partition
 soak-ipv6:
-	WMALL_DEVNET_IP=::1 $(RUN) test,test-all
+	WMALL_DEVNET_IP=::1 $(RUN) --profile all --run-ignored all --test cluster
 soak-power:
-	WMALL_CUTS=$(CUTS) $(RUN) test-all '^power::fifty'
+	WMALL_CUTS=$(CUTS) $(SOAK) power::fifty
 soak-linearizable:
-	WMALL_RUNS=$(ROUNDS) $(RUN) test-all '^linearizable'
+	WMALL_RUNS=$(ROUNDS) $(SOAK) linearizable::
 soak-kills:
-	WMALL_KILLS=$(ROUNDS) $(RUN) test '^chain::acknowledged'
+	WMALL_KILLS=$(ROUNDS) $(SOAK) chain::acknowledged
 soak-models:
 	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=$(LEDGERS) WMALL_MESSAGES=$(MESSAGES) \
-	  $(RUN) test '^wmall_(state|chain|chain_runtime)::|^rbft::any_message'
+	  $(SOAK) -E 'package(/^wmall-(state|chain|chain-runtime)$$/) - test(soak_) | test(/^any_message/)'
 soak-retail:
-	WMALL_UNTIL=2012 $(RUN) real '^chain::retail::'
+	WMALL_UNTIL=2012 $(SOAK) chain::retail::
 soak-seeds:
 	rm -f target/soak.txt
-	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(RUN) test '^rbft::no_seed'
+	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(SOAK) no_seed_breaks
 	cat target/soak.txt
 
 dist: tools ## Build a tarball, Debian package, SBOM and checksums in target/dist/out
@@ -224,44 +229,54 @@ need() { \
 }
 endef
 
+# Installs packages from conda-forge, unless the cache has these versions: $(call conda,DIRECTORY,PACKAGES)
+conda = { grep -qsxF '$2' $(TOOLS)/$1/packages || { rm -rf $(TOOLS)/$1 \
+  && micromamba create -y -q -p $(TOOLS)/$1 -c conda-forge $2 && echo '$2' >$(TOOLS)/$1/packages; }; }
+# Likewise for Python packages: $(call pip,DIRECTORY,REQUIREMENTS,OPTIONS)
+pip = { cmp -s $2 $(TOOLS)/$1/requirements.txt || { rm -rf $(TOOLS)/$1 \
+  && python3 -m pip install -q --only-binary :all: $3 --target $(TOOLS)/$1 -r $2 && cp $2 $(TOOLS)/$1/requirements.txt; }; }
+
+tool-cache: # Link the shared tools into this checkout
+	@mkdir -p $(TOOLS) target
+	@test target/tools -ef $(TOOLS) || { rm -rf target/tools && ln -s $(TOOLS) target/tools; }
+
+nextest: # Install the test runner
+	@$(if $(HAS_NEXTEST),true,$(CARGO) install --locked cargo-nextest@$(NEXTEST))
+
 tools: # Install the build tools
 	@$(NEED); need gcc build-essential; need make build-essential
 	@command -v $(CARGO) >/dev/null || { echo "cargo is missing; see rust-toolchain.toml" >&2; exit 1; }
 	@grep -qw avx2 /proc/cpuinfo || echo "note: this CPU lacks AVX2, so Reed-Solomon coding will be slow" >&2
 
-sdk-tools: # Install what builds and checks the SDKs and the contracts
+sdk-tools: tool-cache # Install what builds and checks the SDKs and the contracts
 	@$(NEED); need node nodejs; need npm npm
 	@cmp -s tests/sdk/requirements.txt $(TOOLS)/python/requirements.txt || { python3 -m venv $(TOOLS)/python \
 	  && $(TOOLS)/python/bin/pip install -q -r tests/sdk/requirements.txt && cp tests/sdk/requirements.txt $(TOOLS)/python/; }
 	@for project in client/js client/contracts; do \
-	  (cd $$project && { test node_modules -nt package-lock.json || npm ci --silent --no-audit --no-fund; }); done
+	  (cd $$project && { test node_modules -nt package-lock.json || npm ci --prefer-offline --silent --no-audit --no-fund; }); done
 
-test-tools: tools sdk-tools ## Install the additional tools for `test-all` and `soak`
+test-tools: tools nextest sdk-tools ## Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
 	need systemd-analyze systemd; need chromium chromium; need curl curl; need openssl openssl; \
 	need rclone rclone; need restic restic; need aria2c aria2; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }
-	-@command -v minio >/dev/null || test -x $(TOOLS)/minio/bin/minio \
-	  || micromamba create -y -q -p $(TOOLS)/minio -c conda-forge minio-server=$(MINIO)
-	@test -x $(TOOLS)/s3-clients/bin/aws || micromamba create -y -q -p $(TOOLS)/s3-clients -c conda-forge $(S3_CLIENTS)
+	-@command -v minio >/dev/null || $(call conda,minio,minio-server=$(MINIO))
+	@$(call conda,s3-clients,$(S3_CLIENTS))
 	@mkdir -p $(TOOLS)/browser && cd $(TOOLS)/browser \
 	  && { cmp -s $(CURDIR)/tests/browser/package-lock.json package-lock.json && test -d node_modules \
-	  || { cp $(CURDIR)/tests/browser/package*.json . && npm ci --silent --no-audit --no-fund; }; }
+	  || { cp $(CURDIR)/tests/browser/package*.json . && npm ci --prefer-offline --silent --no-audit --no-fund; }; }
 
-deploy-tools: tools # Install the additional tools for `test-deploy`
+deploy-tools: tools tool-cache # Install the additional tools for `test-deploy`
 	@test "$$(id -u)" = 0 || { echo "test-deploy needs root, because it installs the package in a Debian chroot" >&2; exit 1; }
 	@$(NEED); need shellcheck shellcheck; need lintian lintian; need debootstrap debootstrap; need lsof lsof; \
 	need curl curl; need promtool prometheus; need setpriv util-linux; need openssl openssl; \
 	need podman "podman netavark aardvark-dns"; need runc runc; need iptables iptables; need docker-compose docker-compose; \
 	need ansible-playbook ansible-core
-	@command -v helm >/dev/null || test -x $(TOOLS)/helm/bin/helm \
-	  || micromamba create -y -q -p $(TOOLS)/helm -c conda-forge kubernetes-helm=$(HELM) \
+	@command -v helm >/dev/null || $(call conda,helm,kubernetes-helm=$(HELM)) \
 	  || { echo "helm is missing; see https://helm.sh/docs/intro/install" >&2; exit 1; }
-	@command -v kube-apiserver >/dev/null || test -x $(TOOLS)/kube/bin/kube-apiserver \
-	  || micromamba create -y -q -p $(TOOLS)/kube -c conda-forge kubernetes-server=$(KUBE) kubernetes-client=$(KUBE) etcd \
+	@command -v kube-apiserver >/dev/null || $(call conda,kube,kubernetes-server=$(KUBE) kubernetes-client=$(KUBE) etcd) \
 	  || { echo "kube-apiserver is missing; see https://kubernetes.io/releases/download" >&2; exit 1; }
-	@command -v hadolint >/dev/null || test -x $(TOOLS)/hadolint/bin/hadolint \
-	  || python3 -m pip install -q --no-deps --only-binary :all: --require-hashes --target $(TOOLS)/hadolint -r deploy/tools.txt \
+	@command -v hadolint >/dev/null || $(call pip,hadolint,deploy/tools.txt,--no-deps --require-hashes) \
 	  || { echo "hadolint is missing; see https://github.com/hadolint/hadolint" >&2; exit 1; }

@@ -79,8 +79,15 @@ says Debian chroot
 # Use the host's package mirror.
 mirror=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list* | head -1 || true)
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-debootstrap --variant=minbase --include=systemd "$codename" "$root" "${mirror:-}" >"$work/debootstrap.log" \
-  || { tail "$work/debootstrap.log"; exit 1; }
+base=target/tools/debian-$codename.tar
+if [ -f "$base" ]; then
+  tar -C "$work" --numeric-owner -xf "$base"
+else
+  debootstrap --variant=minbase --include=systemd "$codename" "$root" "${mirror:-}" >"$work/debootstrap.log" \
+    || { tail "$work/debootstrap.log"; exit 1; }
+  tar -C "$work" --numeric-owner -cf "$base.new" debian
+  mv "$base.new" "$base"
+fi
 says containers
 ./deploy/containers.sh "$program" "$package" "$root"
 says package installation

@@ -1,40 +1,54 @@
 #!/usr/bin/env bash
-# Builds an earlier release from the Git history: `tests/older.sh COMMIT`. target/older/COMMIT then has its `source`, its
-# `wmall` and, for 0.2.0, the `program` of tests/releases/ on its SDK. With PROFILE=release, the directory is
-# COMMIT-release, and the build is that of a release.
+# Builds a release from the Git history into the cache, and prints its directory: `tests/older.sh COMMIT`.
+#
+# The directory has the release's `source` and `wmall`, and each Rust program of tests/releases/ that its SDK can run.
+# With PROFILE=release, it has an optimised `wmall` and no programs. Without the history, nothing is printed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 repository=$PWD
-out=$PWD/target/older/$1${PROFILE:+-$PROFILE}
-is_built() { [ "$out/wmall" -nt tests/releases/v0_2_0/program.rs ]; }
-if is_built; then exit; fi
+commit=${1:?usage: tests/older.sh COMMIT}
+case $commit${PROFILE:-} in
+  929e7272) programs=(v0_2_0) ;;
+  90a1761a) programs=(v0_2_0 v0_3_0) ;;
+  *) programs=() ;;
+esac
+
+# Releases and their programs never change, so the commit identifies the result.
+out=${CARGO_HOME:-$HOME/.cargo}/wmall/releases/$commit${PROFILE:+-$PROFILE}
+mkdir -p "$out"
 # Concurrent tests may need the same release.
-exec 9<tests/older.sh
+exec 9<"$out"
 flock 9
-if is_built; then exit; fi
-if ! problem=$(git cat-file -e "$1^{commit}" 2>&1); then
-  echo "SKIPPED: building $1 needs the whole Git history: $problem" >&2
-  # A test can be skipped, but a benchmark cannot.
-  if [ -z "${PROFILE:-}" ]; then exit 0; else exit 1; fi
+if (cd "$out" && ls wmall "${programs[@]}" &>/dev/null); then
+  echo "$out"
+  exit
 fi
-rm -rf "$out"
-mkdir -p "$out/source"
-# Two releases share a version number, and Cargo tells their sources apart only by the files' times.
-git archive "$1" | tar -x --touch -C "$out/source"
+if ! problem=$(git cat-file -e "$commit^{commit}" 2>&1); then
+  echo "building $commit needs the whole Git history: $problem" >&2
+  exit 0
+fi
+
+rm -rf "$out/source"
+mkdir "$out/source"
+git archive "$commit" | tar -x -C "$out/source"
+cp -r .cargo "$out/source"
 cd "$out/source"
-export AWS_LC_SYS_NO_JITTER_ENTROPY=1 WMALL_COMMIT=$1 CARGO_TARGET_DIR=$out/build CARGO_INCREMENTAL=0
-export CARGO_BUILD_BUILD_DIR=$repository/target
 targets=(-p wmall-cli)
 if [ -z "${PROFILE:-}" ]; then
-  # With the current profile, the test build's dependencies are reused. The release's own crates are not optimised.
+  # With the current profile, the cached dependencies are reused. The release's own crates are not optimised.
   sed -i '/^\[profile/,$d' Cargo.toml
   sed -n '/^\[profile/,$p' "$repository/Cargo.toml" | grep -v '^wmall-' >>Cargo.toml
-  sed -n 's/^name = "\(wmall-.*\)"/[profile.ci.package.\1]\nopt-level = 0/p' Cargo.lock >>Cargo.toml
-  if [ "$1" = 929e7272 ]; then cp "$repository/tests/releases/v0_2_0/program.rs" client/examples/; fi
-  targets=(--workspace --bin wmall --examples)
+  sed -n 's/^name = "\(wmall-.*\)"/[profile.dev.package.\1]\nopt-level = 0/p' Cargo.lock >>Cargo.toml
+  targets=(--workspace --bin wmall)
 fi
-"${CARGO:-cargo}" build --locked --profile "${PROFILE:-ci}" "${targets[@]}"
-if [ -e client/examples/program.rs ]; then cp ../build/*/examples/program ..; fi
-cp ../build/*/wmall ../wmall.new
-mv ../wmall.new ../wmall
-rm -rf ../build
+for program in "${programs[@]}"; do
+  install -Dpm 644 "$repository/tests/releases/$program/program.rs" "client/cli/examples/$program.rs"
+  targets+=(--example "$program")
+done
+
+WMALL_COMMIT=$commit CARGO_INCREMENTAL=0 \
+  "${CARGO:-cargo}" build --locked --profile "${PROFILE:-dev}" --target-dir target "${targets[@]}"
+for program in "${programs[@]}"; do mv "target/debug/examples/$program" "$out"; done
+mv target/*/wmall "$out"
+rm -rf target
+echo "$out"

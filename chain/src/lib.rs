@@ -21,7 +21,6 @@ mod node;
 mod proofs;
 mod rpc;
 mod signatures;
-mod spawn;
 mod status;
 mod storage;
 mod sync;

@@ -91,8 +91,8 @@ impl WorkerPool {
             work()
         };
         match &self.runtime {
-            Some(runtime) => crate::spawn::blocking_on(runtime.handle().clone(), work).await,
-            None => crate::spawn::blocking(work).await,
+            Some(runtime) => wmall_tasks::blocking_on(runtime.handle().clone(), work).await,
+            None => wmall_tasks::blocking(work).await,
         }
     }
 }

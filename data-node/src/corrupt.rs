@@ -25,7 +25,7 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
         let Some(id) = disk.id() else { continue };
         if doubted.is_none() {
             let store = disk.clone();
-            let looked = tokio::task::spawn_blocking(move || store.discard_if_bad(&key)).await;
+            let looked = wmall_tasks::blocking(move || store.discard_if_bad(&key)).await;
             if let Ok(Ok(true)) = looked {
                 let chunk = key.chunk;
                 tracing::error!(

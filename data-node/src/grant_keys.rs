@@ -167,7 +167,7 @@ impl GrantKeys {
             true => write_durably(&directory, MARKER, b"", 0o644),
             false => std::fs::remove_file(directory.join(MARKER)),
         };
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+        if let Ok(Err(error)) = wmall_tasks::blocking(write).await {
             tracing::warn!(name: "the_grant_marker_was_not_saved", %error, "cannot record whether read grants are enforced");
         }
     }

@@ -268,8 +268,7 @@ impl HeartbeatLoop {
             Response::Registered(registered) if registered.len() == self.disks.len() => {
                 for (disk, RegisteredDisk { id, starts }) in self.disks.iter().zip(registered) {
                     let store = disk.clone();
-                    let raised =
-                        tokio::task::spawn_blocking(move || store.raise_starts(starts)).await;
+                    let raised = wmall_tasks::blocking(move || store.raise_starts(starts)).await;
                     raised
                         .map_err(RpcError::internal)?
                         .map_err(RpcError::internal)?;
@@ -503,7 +502,7 @@ impl HeartbeatLoop {
         };
         let Walk { all, after, .. } = *walk;
         let store = disk.clone();
-        let scanning = tokio::task::spawn_blocking(move || match all {
+        let scanning = wmall_tasks::blocking(move || match all {
             true => store
                 .pieces(after.as_ref(), CHECK_PAGE)
                 .map(|page| (page.clone(), page.last().copied())),

@@ -98,7 +98,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         folder: config.raw.identity_dir.clone(),
         by: RenewBy::Members(metadata.clone()),
     };
-    let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
+    let renewal = wmall_tasks::spawn(renewal.run(endpoint.clone(), |_| {}));
 
     let metrics = Metrics::of_process(ROLE)?;
     let filler = Backfiller {
@@ -121,7 +121,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         metadata.clone(),
         config.raw.identity_dir.clone(),
     ));
-    let following = tokio::spawn(grants.clone().follow());
+    let following = wmall_tasks::spawn(grants.clone().follow());
     let service = Arc::new(Service {
         grants,
         disks: disks.clone(),
@@ -146,17 +146,17 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         pass: Duration::from_millis(config.raw.scrub_pass_ms),
         metrics: scrub_metrics,
     };
-    let scrubber = tokio::spawn(scrubber.run(shutdown.clone()));
+    let scrubber = wmall_tasks::spawn(scrubber.run(shutdown.clone()));
     let ranges = Ranges {
         metadata: metadata.clone(),
         disks: disks.clone(),
         map,
         every: Duration::from_millis(config.raw.compare_ms.max(1)),
     };
-    let ranges = tokio::spawn(ranges.run(shutdown.clone()));
-    let reporter = tokio::spawn(report_bad(metadata, bad_seen));
-    let mut control = tokio::spawn(control.run(shutdown.clone()));
-    let filler = tokio::spawn(filler.run(work_seen, shutdown.clone()));
+    let ranges = wmall_tasks::spawn(ranges.run(shutdown.clone()));
+    let reporter = wmall_tasks::spawn(report_bad(metadata, bad_seen));
+    let mut control = wmall_tasks::spawn(control.run(shutdown.clone()));
+    let filler = wmall_tasks::spawn(filler.run(work_seen, shutdown.clone()));
     tracing::info!(name = %config.raw.name, listen = %config.raw.listen, file_limit, "data node up");
     let mut outcome = Ok(());
     tokio::select! {

@@ -394,7 +394,7 @@ async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard
             })
             .unzip())
     };
-    tokio::task::spawn_blocking(cutting)
+    wmall_tasks::blocking(cutting)
         .await
         .map_err(RpcError::internal)?
 }

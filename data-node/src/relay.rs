@@ -17,6 +17,7 @@ use wmall_proto::chunk::Shard;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, PutRequest, Response, SlotFailure};
 use wmall_proto::{ErrorCode, PgRow, RpcError};
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Endpoint, Target};
 
@@ -112,7 +113,7 @@ impl Relays {
             )
         };
         self.running
-            .spawn(progress::inherit(self.progress.track(relaying)).in_current_span());
+            .spawn_boxed(progress::inherit(self.progress.track(relaying)).in_current_span());
         self.feeds.push(Feed { slot, parts });
     }
 
@@ -132,7 +133,7 @@ impl Relays {
                     .unwrap_or_else(|_| Err(local_timeout())),
             )
         };
-        self.running.spawn(
+        self.running.spawn_boxed(
             writing
                 .instrument(wmall_traces::step("write and sync"))
                 .in_current_span(),

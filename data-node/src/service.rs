@@ -163,7 +163,7 @@ impl Service {
             DataRequest::ListPieces(ListRequest { disk, after }) => {
                 let disks = self.disks.clone();
                 let listing = move || inventory::page(&disks, disk, after.as_ref());
-                let listed = tokio::task::spawn_blocking(listing)
+                let listed = wmall_tasks::blocking(listing)
                     .await
                     .map_err(RpcError::internal);
                 listed.and_then(|page| page).map(Response::Pieces)
@@ -231,7 +231,7 @@ impl Service {
             drop(turn);
             answer
         };
-        let answer = tokio::task::spawn_blocking(answering)
+        let answer = wmall_tasks::blocking(answering)
             .await
             .map_err(RpcError::internal)?;
         if answer.as_ref().is_err_and(|e| e.code == ErrorCode::Corrupt) {
@@ -291,7 +291,7 @@ impl Service {
             drop(turn);
             checked
         };
-        let looked = tokio::task::spawn_blocking(checking).await;
+        let looked = wmall_tasks::blocking(checking).await;
         let found = looked.map_err(RpcError::internal)??;
         if found == PieceCheck::Bad {
             tracing::error!(

@@ -4,8 +4,6 @@ WORKDIR /source
 COPY . .
 # The commit that `wmall --version` shows; the build context has no .git directory.
 ARG WMALL_COMMIT
-# As in the Makefile.
-ENV AWS_LC_SYS_NO_JITTER_ENTROPY=1
 RUN cargo build --locked --profile dist -p wmall-cli
 
 FROM debian:bookworm-slim

@@ -78,7 +78,7 @@ impl Backups {
     pub(crate) async fn export(&self, state: Arc<State>) -> Result<Exported, RpcError> {
         let _frame = Frame::enter("writing a snapshot");
         let snapshots = self.snapshots.clone();
-        let exported = tokio::task::spawn_blocking(move || {
+        let exported = wmall_tasks::blocking(move || {
             let path = snapshots.exporting(wmall_runtime::random::bytes());
             let exported = Exported(path);
             snapshots.write(&state, &exported.0).map(|_| exported)
@@ -163,7 +163,7 @@ pub(crate) async fn run(
     loop {
         tokio::time::sleep(POLL_INTERVAL.min(every)).await;
         let (folder, own) = (config.dir.clone(), member.clone());
-        let looking = tokio::task::spawn_blocking(move || newest_of(&folder, &own));
+        let looking = wmall_tasks::blocking(move || newest_of(&folder, &own));
         let newest = looking
             .await
             .map_err(|e| e.to_string())
@@ -192,7 +192,7 @@ pub(crate) async fn run(
         let task = wmall_traces::task("backup", None, None);
         let writing =
             move || task.in_scope(|| backup_once(&config, &member, (&state, &snapshots), now_ms));
-        let written = tokio::task::spawn_blocking(writing).await;
+        let written = wmall_tasks::blocking(writing).await;
         let written = written
             .map_err(|e| e.to_string())
             .and_then(|w| w.map_err(|e| shown(&e)));
@@ -223,7 +223,7 @@ async fn read_back(
     watch: &BackupWatch,
 ) -> Option<PathBuf> {
     let (folder, member, snapshots) = (folder.to_path_buf(), member.to_string(), snapshots.clone());
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = wmall_tasks::blocking(move || {
         let files = own_files(&folder, &member).ok()?;
         let next = files
             .iter()

@@ -50,9 +50,7 @@ pub(crate) async fn watch_data(
                 ..room
             })
         };
-        let data = tokio::task::spawn_blocking(looking)
-            .await
-            .unwrap_or_default();
+        let data = wmall_tasks::blocking(looking).await.unwrap_or_default();
         volumes.measure(|own| own.data = data);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -63,9 +61,7 @@ pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
     loop {
         let config = config.clone();
         let looking = move || room(&config.dir, &config.dir, config.reserve_bytes);
-        let backup = tokio::task::spawn_blocking(looking)
-            .await
-            .unwrap_or_default();
+        let backup = wmall_tasks::blocking(looking).await.unwrap_or_default();
         volumes.measure(|own| own.backup = backup);
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -101,7 +101,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         "metadata node started"
     );
     let raft = parts.raft.clone();
-    tokio::spawn(async move {
+    wmall_tasks::spawn(async move {
         let led = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
         let _ = raft
             .wait(Some(supervisor::STARTS_WITHIN))
@@ -136,8 +136,8 @@ fn start_tasks(
     (renewal, join_port): (Renewal, Option<Arc<JoinServer>>),
 ) -> Vec<JoinHandle<()>> {
     let shown = join_port.clone();
-    let mut tasks = vec![tokio::spawn(feed_watchdog(parts.raft.clone()))];
-    tasks.push(tokio::spawn(renewal.run(
+    let mut tasks = vec![wmall_tasks::spawn(feed_watchdog(parts.raft.clone()))];
+    tasks.push(wmall_tasks::spawn(renewal.run(
         endpoint.clone(),
         move |identity| {
             if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
@@ -151,7 +151,9 @@ fn start_tasks(
     )));
     if let Some(port) = join_port {
         let enrollment = parts.enrollment.clone();
-        tasks.push(tokio::spawn(async move { port.serve(enrollment).await }));
+        tasks.push(wmall_tasks::spawn(
+            async move { port.serve(enrollment).await },
+        ));
     }
     tasks
 }

@@ -218,33 +218,34 @@ impl Parts {
         } = self.storage.clone();
         let (raft, raw) = (&self.raft, &self.config.raw);
         let mut tasks = vec![
-            tokio::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
-            tokio::spawn(crate::raft::trigger_snapshots(
+            wmall_tasks::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
+            wmall_tasks::spawn(crate::raft::trigger_snapshots(
                 raft.clone(),
                 log,
                 snapshots.clone(),
                 raw.snapshot_entries,
             )),
-            tokio::spawn(avoid_leading_while_unfit(
+            wmall_tasks::spawn(avoid_leading_while_unfit(
                 raft.clone(),
                 self.clock.clone(),
                 self.peers.clone(),
                 snapshots.clone(),
             )),
-            tokio::spawn(self.collector().run()),
-            tokio::spawn(self.mover().run()),
-            tokio::spawn(self.repairer.clone().run(self.proposer.clone())),
-            tokio::spawn(self.challenger(challenges).run()),
-            tokio::spawn(self.reach().run()),
-            tokio::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
-            tokio::spawn(refuse_revoked(
+            wmall_tasks::spawn(self.collector().run()),
+            wmall_tasks::spawn(self.mover().run()),
+            wmall_tasks::spawn(self.repairer.clone().run(self.proposer.clone())),
+            wmall_tasks::spawn(self.challenger(challenges).run()),
+            wmall_tasks::spawn(self.reach().run()),
+            wmall_tasks::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
+            wmall_tasks::spawn(self.links.clone().keep_members_connected()),
+            wmall_tasks::spawn(refuse_revoked(
                 state.clone(),
                 self.map_versions.clone(),
                 self.endpoint.clone(),
             )),
         ];
         let (folder, volumes) = (raw.data_dir.clone(), self.volumes.clone());
-        tasks.push(tokio::spawn(free_space::watch_data(
+        tasks.push(wmall_tasks::spawn(free_space::watch_data(
             folder,
             raw.volume,
             ballast,
@@ -253,18 +254,20 @@ impl Parts {
         if let Some(backups) = raw.backup.clone() {
             let (name, written) = (raw.name.to_string(), (state, snapshots));
             let (clock, watch) = (self.clock.clone(), self.backups.clone());
-            tasks.push(tokio::spawn(backup::run(
+            tasks.push(wmall_tasks::spawn(backup::run(
                 backups.clone(),
                 name,
                 written,
                 clock,
                 watch,
             )));
-            tasks.push(tokio::spawn(free_space::watch_backups(backups, volumes)));
+            tasks.push(wmall_tasks::spawn(free_space::watch_backups(
+                backups, volumes,
+            )));
         }
         let announcing =
             own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
-        tasks.push(tokio::spawn(announcing));
+        tasks.push(wmall_tasks::spawn(announcing));
         tasks
     }
 

@@ -15,6 +15,8 @@ from signatures import Json, bounds, generics, path, signature, type_, variant
 
 # The other automatic traits depend on private fields, and programs rarely rely on them.
 AUTOMATIC = ("Send", "Sync")
+# Crates that are declared unstable. Rustdoc itself leaves out hidden items.
+UNSTABLE = ("wmall_tasks",)
 
 
 class Crate:
@@ -108,7 +110,8 @@ def is_required(item: Json) -> bool:
 def public_api(directory: Path) -> set[str]:
     workspace: dict[str, Crate] = {}
     for file in directory.glob("wmall_*.json"):
-        workspace[file.stem] = Crate(json.loads(file.read_bytes()), workspace)
+        if file.stem not in UNSTABLE:
+            workspace[file.stem] = Crate(json.loads(file.read_bytes()), workspace)
     return {line for name, crate in workspace.items() for line in crate.members(crate.root, name)}
 
 
@@ -131,12 +134,12 @@ def compare(offered: set[str], release: Path) -> bool:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("docs", type=Path, help="directory of rustdoc's JSON files")
-    parser.add_argument("release", type=Path, nargs="?", help="directory in tests/releases; without it, print the list")
+    parser.add_argument("releases", type=Path, nargs="*", help="directories in tests/releases; none prints the list")
     arguments = parser.parse_args()
     offered = public_api(arguments.docs)
-    if arguments.release is None:
+    if not arguments.releases:
         print("\n".join(sorted(offered)))
-    elif not compare(offered, arguments.release):
+    elif not all(compare(offered, release) for release in arguments.releases):
         sys.exit(1)
 
 

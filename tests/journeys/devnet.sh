@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 source "$(dirname "$0")/reader.sh"
 
-typed 'README: Install and run' 1
+typed 'README: Install and run' 3
 head -c 3000000 /dev/urandom >block-1.blk
 typed 'README: Try it by hand'
 cmp block-1.blk back.blk

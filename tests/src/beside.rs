@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::{binary, wmall};
 
@@ -64,9 +64,9 @@ impl Beside {
         )
     }
 
-    /// Starts a validator with an injected fault. `program` is the test's `CARGO_BIN_EXE_byzantine_node`.
-    pub fn faulty(program: &str, config: &Path, fault: &[&str]) -> Self {
-        Self::spawn(Command::new(program).arg(config).args(fault), config)
+    /// Starts a validator with an injected fault.
+    pub fn faulty(config: &Path, fault: &[&str]) -> Self {
+        Self::spawn(&mut crate::faulty_node::command(config, fault), config)
     }
 
     fn spawn(command: &mut Command, config: &Path) -> Self {
@@ -93,14 +93,12 @@ impl Beside {
 
     /// Waits for the validator to exit and returns its exit code.
     pub fn code(&mut self) -> i32 {
-        let deadline = Instant::now() + LIMIT;
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return status.code().unwrap_or(-1);
-            }
-            assert!(Instant::now() < deadline, "it runs on: {}", self.log());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        assert!(
+            crate::poll(LIMIT, &mut || self.has_ended()),
+            "it runs on: {}",
+            self.log()
+        );
+        self.child.wait().unwrap().code().unwrap_or(-1)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Replaces an honest data node with a Byzantine one.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use crate::{Cluster, status};
@@ -9,16 +9,11 @@ use crate::{Cluster, status};
 pub struct ByzantineNode(Child);
 
 impl ByzantineNode {
-    /// Stops node `name` and starts a Byzantine node with its directory and certificate. `program` is the
-    /// test's `CARGO_BIN_EXE_byzantine_node`.
-    pub fn instead_of(cluster: &Cluster, name: &str, program: &str, lies: &[&str]) -> Self {
+    /// Stops node `name` and starts a Byzantine node with its directory and certificate.
+    pub fn instead_of(cluster: &Cluster, name: &str, lies: &[&str]) -> Self {
         cluster.devnet("stop", name, &[]);
-        let mut command = Command::new(program);
-        command
-            .arg(cluster.node_config(name))
-            .args(lies)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
+        let mut command = crate::faulty_node::command(&cluster.node_config(name), lies);
+        command.stdout(Stdio::null()).stderr(Stdio::null());
         let byzantine = Self(command.spawn().unwrap());
         cluster.wait_status("the liar is up", Duration::from_secs(120), |s| {
             let it = status::node(s, name);

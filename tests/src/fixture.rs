@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use wmall_transport::{Identity, Issuer, create_authority};
 
-use crate::{Cluster, ClusterPermit, repository};
+use crate::{Cluster, repository};
 
 /// The commits of the releases.
 pub const FORMAT_1: &str = "2de30fd";
@@ -18,15 +18,15 @@ pub const V0_3_0: &str = "90a1761a";
 /// Builds a release with `tests/older.sh` if necessary, and returns its directory. Reports the test as skipped if the
 /// checkout has no history.
 pub fn built_release(commit: &str) -> Option<PathBuf> {
-    assert!(
-        Command::new(repository().join("tests/older.sh"))
-            .arg(commit)
-            .status()
-            .unwrap()
-            .success()
-    );
-    Some(repository().join("target/older").join(commit))
-        .filter(|directory| directory.join("wmall").exists())
+    let output = Command::new(repository().join("tests/older.sh"))
+        .arg(commit)
+        .output()
+        .unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+
+    let directory = String::from_utf8(output.stdout).unwrap();
+    crate::skip::unless(!directory.is_empty(), &errors).then(|| directory.trim().into())
 }
 
 /// Returns the path of a file in `tests/releases/`.
@@ -122,7 +122,6 @@ impl Restored {
         _ports.lock().unwrap();
         let cluster = Cluster {
             dir: tempfile::tempdir().unwrap(),
-            _place: ClusterPermit::take(),
         };
         unpack(release, cluster.dir.path());
         reissue(cluster.dir.path());

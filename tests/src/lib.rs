@@ -1,5 +1,4 @@
 //! Shared harness for the cluster tests: a devnet of real processes, driven through the CLI as a user would.
-//! `WMALL_BIN`, which `tests/run.sh` sets, names the binary under test.
 
 pub mod anvil;
 pub mod batch_load;
@@ -13,9 +12,9 @@ pub mod chain;
 pub mod collector;
 pub mod cycles;
 pub mod faketime;
+pub mod faulty_node;
 pub mod fixture;
 pub mod flood;
-pub mod fuzz;
 pub mod history;
 pub mod hostile;
 pub mod imports;
@@ -39,16 +38,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
-
-/// Maximum number of clusters running concurrently. Tests mostly wait for grace periods and elections, which
-/// leaves the cores to a second cluster; a third would require longer timeouts everywhere.
-const CLUSTERS: usize = 2;
-static RUNNING: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
 
 /// Returns the role of a devnet node, derived from its name.
 pub fn role_of(node: &str) -> &'static str {
@@ -60,33 +53,14 @@ pub fn role_of(node: &str) -> &'static str {
     }
 }
 
-/// A permit to run a cluster. At most `CLUSTERS` exist at a time.
-struct ClusterPermit;
-
-impl ClusterPermit {
-    fn take() -> Self {
-        let (running, ended) = &RUNNING;
-        let running = running.lock().unwrap_or_else(PoisonError::into_inner);
-        let full = |running: &mut usize| *running >= CLUSTERS;
-        *ended
-            .wait_while(running, full)
-            .unwrap_or_else(PoisonError::into_inner) += 1;
-        Self
-    }
-}
-
-impl Drop for ClusterPermit {
-    fn drop(&mut self) {
-        *RUNNING.0.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
-        RUNNING.1.notify_one();
-    }
-}
-
-/// Returns the path of the binary under test.
+/// Returns the path of the binary under test: the one that Cargo has just built, unless `WMALL_BIN`
+/// names another.
 pub fn binary() -> PathBuf {
-    let path =
-        std::env::var_os("WMALL_BIN").expect("WMALL_BIN is not set; run `make one T=PATTERN`");
-    PathBuf::from(path)
+    let path = ["WMALL_BIN", "CARGO_BIN_EXE_wmall"]
+        .into_iter()
+        .find_map(std::env::var_os);
+    path.expect("run the tests with `cargo test` or `cargo nextest run`")
+        .into()
 }
 
 /// Runs `wmall` to completion.
@@ -127,20 +101,28 @@ pub fn http_ask(
     Ok(text)
 }
 
-/// Sleeps between two polls. A long wait polls less often, because each poll may start a process.
-fn pause(start: Instant) {
-    std::thread::sleep(
-        (start.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(250)),
-    );
+/// Polls `condition` until it holds. Returns false if an attempt that starts after `limit` fails.
+fn poll(limit: Duration, condition: &mut dyn FnMut() -> bool) -> bool {
+    let start = Instant::now();
+    loop {
+        let attempt = Instant::now();
+        if condition() {
+            return true;
+        }
+        if attempt - start >= limit {
+            return false;
+        }
+
+        // An attempt may start processes, so a long wait or a slow attempt is repeated less often.
+        let pause = (start.elapsed() / 10).max(attempt.elapsed());
+        std::thread::sleep(pause.clamp(Duration::from_millis(50), Duration::from_millis(250)));
+    }
 }
 
 /// Polls `condition` until it holds. Panics after `limit`.
+#[track_caller]
 pub fn wait_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < limit, "not within {limit:?}: {what}");
-        pause(start);
-    }
+    assert!(poll(limit, &mut condition), "not within {limit:?}: {what}");
 }
 
 /// Stored files, each as its CID and its content.
@@ -201,8 +183,6 @@ pub fn section<'a>(config: &'a mut toml::Table, name: &str) -> &'a mut toml::Tab
 /// A devnet of child processes. It is torn down when the test ends, even on failure.
 pub struct Cluster {
     dir: TempDir,
-    // Dropped last.
-    _place: ClusterPermit,
 }
 
 impl Cluster {
@@ -261,10 +241,8 @@ impl Cluster {
 
     /// Like `up_exactly`, with another `wmall`. A node that is restarted runs the binary under test.
     pub fn up_by(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
-        let place = ClusterPermit::take();
         let cluster = Self {
             dir: tempfile::tempdir().unwrap(),
-            _place: place,
         };
         let mut command = Command::new(program);
         command
@@ -622,6 +600,27 @@ impl Cluster {
         });
     }
 
+    /// Waits until every data node that is not down has sent `count` more heartbeats.
+    pub fn wait_heartbeats(&self, count: u32) {
+        for _ in 0..count {
+            let since = Instant::now();
+            wait_until(
+                "every data node sends a heartbeat",
+                Duration::from_secs(60),
+                || {
+                    let waited_ms = since.elapsed().as_millis() as u64;
+                    let status = self.json(&["status"]);
+                    let mut nodes = status["nodes"]
+                        .as_array()
+                        .unwrap()
+                        .iter()
+                        .filter(|node| node["state"] != "down");
+                    nodes.all(|node| node["silent_ms"].as_u64().is_some_and(|ms| ms < waited_ms))
+                },
+            );
+        }
+    }
+
     /// Waits until the cluster status satisfies `condition`.
     pub fn wait_status(&self, what: &str, limit: Duration, condition: impl Fn(&Value) -> bool) {
         self.wait_answer(&["status"], what, limit, condition);
@@ -635,20 +634,15 @@ impl Cluster {
         limit: Duration,
         condition: impl Fn(&Value) -> bool,
     ) {
-        let start = Instant::now();
-        loop {
-            // Checking an answer against its schema can be slow, so only an attempt that starts late is the last.
-            let is_in_time = start.elapsed() < limit;
-            let answer = self.json_any(args);
-            if !answer.is_null() && condition(&answer) {
-                return;
-            }
-            assert!(
-                is_in_time,
-                "not within {limit:?}: {what}; the last answer: {answer}"
-            );
-            pause(start);
-        }
+        let mut answer = Value::Null;
+        let holds = poll(limit, &mut || {
+            answer = self.json_any(args);
+            !answer.is_null() && condition(&answer)
+        });
+        assert!(
+            holds,
+            "not within {limit:?}: {what}; the last answer: {answer}"
+        );
     }
 
     /// Returns the last lines of each node's log. Never panics, since it runs while a test is failing.
@@ -707,13 +701,15 @@ pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Optio
 /// Returns deterministic, incompressible pseudo-random bytes.
 pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut out = Vec::with_capacity(length + 8);
-    while out.len() < length {
+    let mut words = vec![[0; 8]; length.div_ceil(8)];
+    for word in &mut words {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
-        out.extend_from_slice(&state.to_le_bytes());
+        *word = state.to_le_bytes();
     }
+
+    let mut out = words.into_flattened();
     out.truncate(length);
     out
 }

@@ -1,10 +1,13 @@
-//! Reports tests that cannot run on this machine. `tests/run.sh` lists them as skipped instead of passed.
+//! Reports tests that cannot run on this machine. Under the nextest profile `ci`, they fail instead.
 
 use std::io::Write;
 
 /// Returns `can_run`. If it is false, reports that the calling test, or a part of it, is skipped.
 pub fn unless(can_run: bool, reason: &str) -> bool {
     if !can_run {
+        let is_ci = std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "ci");
+        assert!(!is_ci, "CI must run this test: {reason}");
+
         // Unlike `eprintln!`, this is not hidden by the test harness.
         std::io::stderr()
             .write_all(format!("\nSKIPPED: {reason}\n").as_bytes())

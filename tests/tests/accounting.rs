@@ -88,7 +88,7 @@ fn sum(events: &[Value]) -> u64 {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     let options = [
         "--metadata",

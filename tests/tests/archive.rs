@@ -138,7 +138,7 @@ fn said(cluster: &Cluster, validator: &str, what: &str) -> usize {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn every_block_is_in_the_store_once_and_proves_itself() {
     let cluster = up("1000", SNAPSHOT);
     let genesis = GenesisFiles::new(&cluster.folder().join("genesis"))
@@ -310,9 +310,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     };
     cluster.put(&path, &[&format!("{long}/{before}")]);
     cluster.devnet("kill", "validator-3", &[]);
-    let program = env!("CARGO_BIN_EXE_byzantine_node");
     let liar_name = asked_first(&cluster, &newest_snapshot.file.to_string());
-    let liar = ByzantineNode::instead_of(&cluster, &liar_name, program, &["wrong-bytes"]);
+    let liar = ByzantineNode::instead_of(&cluster, &liar_name, &["wrong-bytes"]);
     cluster.devnet("start", "validator-3", &["--wipe"]);
     wait_for(&cluster, "validator-3", |v| {
         v["height"].as_u64() >= Some(at)
@@ -483,7 +482,7 @@ fn export(cluster: &Cluster, at: u64) -> String {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     const BOUND: u64 = 40;
     let cluster = up(&BOUND.to_string(), SNAPSHOT / 3);

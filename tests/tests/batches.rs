@@ -102,6 +102,7 @@ async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usiz
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--feature-level", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -138,12 +139,7 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
             .eq((100..400).map(|n| Ok(content(n))))
     );
     cluster.signal("data-1", Signal::CONT);
-    let _liar = ByzantineNode::instead_of(
-        &cluster,
-        "data-2",
-        env!("CARGO_BIN_EXE_byzantine_node"),
-        &["wrong-bytes"],
-    );
+    let _liar = ByzantineNode::instead_of(&cluster, "data-2", &["wrong-bytes"]);
     round_trip(&connect(&cluster.config()).await, "b/lied-", 1100..1300).await;
 }
 
@@ -265,6 +261,7 @@ fn codes<T>(results: &[Result<T, RpcError>]) -> Vec<Option<ErrorCode>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn nodes_check_every_item_and_every_limit() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.wait_status("the leader has set the feature level", TIMEOUT, |s| {
@@ -432,6 +429,7 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn a_cancelled_call_does_not_use_up_the_timeout_of_the_next() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "1"]);
     let config = ClientConfig {

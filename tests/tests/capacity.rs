@@ -37,7 +37,13 @@ fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
     ratio(cluster)
 }
 
+/// The leader computes the level once per heartbeat interval, and sends it in its next responses.
+fn wait_until_nodes_know_the_level(cluster: &Cluster) {
+    cluster.wait_heartbeats(3);
+}
+
 #[test]
+#[ignore = "test-all"]
 fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let options = [
         "--metadata",
@@ -95,9 +101,8 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
             "{ratio} said, {by_hand} counted"
         );
         seen.push((ratio, level));
-        // Nodes learn the level with their next heartbeat. Below the warning level there is no need to wait.
-        if ratio > 0.65 {
-            std::thread::sleep(Duration::from_millis(1200));
+        if ratio >= 0.90 {
+            wait_until_nodes_know_the_level(&cluster);
         }
     };
     assert!(
@@ -147,7 +152,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
             // rejects. Those pieces count only until they expire.
             wait_until("staged pieces expire", LONG, || ratio(&cluster).0 < 0.95);
         }
-        std::thread::sleep(Duration::from_millis(1200));
+        wait_until_nodes_know_the_level(&cluster);
     }
     assert!(
         more > 0 && ratio(&cluster).0 >= 0.95,
@@ -203,6 +208,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
 
 /// A `reserve_bytes` larger than any volume simulates a metadata node whose volume is full.
 #[test]
+#[ignore = "test-all"]
 fn without_room_for_metadata_only_what_makes_room_is_taken() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);

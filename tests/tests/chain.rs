@@ -149,6 +149,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     let cluster = up();
     let load = Load::from_stage(&cluster, 4, Stage::Ordered);
@@ -260,7 +261,7 @@ fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
 }
 
 #[test]
-#[ignore = "test-all: a longer incident"]
+#[ignore = "test-all"]
 fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
@@ -394,6 +395,7 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
 }
 
 #[test]
+#[ignore = "test-all"]
 fn the_council_replaces_a_machine_under_load() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
@@ -674,7 +676,7 @@ fn users_transfer_record_and_read_by_commands() {
 /// A validator that is frozen under load catches up from another validator's snapshot, skipping the blocks
 /// that it missed. Its users' transactions still complete.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_validator_that_was_overtaken_serves_its_users_again() {
     let often = ["--segment-blocks", "20", "--snapshot-blocks", "20"];
     let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &often].concat());

@@ -122,8 +122,7 @@ impl Connected {
         self.runtime.block_on(self.store.status()).unwrap()
     }
 
-    /// Waits until the health findings report this node's clock as ahead. A new leader that had no connection to the node
-    /// cannot open one, and reports the node as silent instead.
+    /// Waits until the health findings report this node's clock as ahead.
     fn wait_named(&self, node: &str) {
         let named = format!("{node} by +");
         wait_until(&format!("health says {named}"), SOON, || {
@@ -131,9 +130,6 @@ impl Connected {
             findings
                 .iter()
                 .any(|f| f.code == "CLOCK_SKEW" && f.what.contains(&named))
-                || findings
-                    .iter()
-                    .any(|f| f.code == "MEMBERS_SILENT" && f.what.contains(node))
         });
     }
 
@@ -199,14 +195,19 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     wait_for_members(&cluster, "before");
     let leader = cluster.leader();
 
-    // The leader's clock jumps 400 days ahead for three seconds. If commands were timestamped by that clock,
+    // The leader's clock jumps 400 days ahead until it is replaced. If commands were timestamped by that clock,
     // all uploads of the next 400 days would be fenced, removed objects would be deleted, and locks would
     // expire.
     let connected = Connected::to(&cluster);
     clocks.set(&leader, "+400d");
-    let wrong = Instant::now();
+    wait_until("another member leads", SOON, || {
+        connected
+            .status()
+            .members
+            .iter()
+            .any(|member| member.leader && member.name != leader)
+    });
     connected.wait_named(&leader);
-    std::thread::sleep(HELD.saturating_sub(wrong.elapsed()));
     let told = connected.status();
     assert!(
         told.now_ms < now_ms() + SLACK_MS,
@@ -428,10 +429,9 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
     clocks.set(ahead, "+40d");
     clocks.restart(ahead);
     assert!(certificate() != before, "it has issued itself none");
-    let wrong = Instant::now();
     // The other two members keep working.
     cluster.run(&["bucket", "create", "meanwhile"]);
-    std::thread::sleep(HELD.saturating_sub(wrong.elapsed()));
+    cluster.wait_heartbeats(3);
     clocks.set(ahead, RIGHT);
     clocks.restart(ahead);
     wait_for_members(cluster, "again");

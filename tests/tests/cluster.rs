@@ -1,5 +1,14 @@
 //! The cluster tests. They form one binary, because each binary compiles the clients' generic code again.
 
+// A test fails by panicking, also in its helper functions, and a scenario reads best in one piece.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::print_stdout,
+    clippy::too_many_lines
+)]
+
 mod accounting;
 mod addresses;
 mod archive;
@@ -42,8 +51,13 @@ mod releases;
 mod round_trip;
 mod scrub;
 mod second_death;
-mod soak;
 mod striped;
 mod survive;
 mod upgrade;
 mod wan;
+
+#[test]
+#[ignore = "manual: the entry point of the faulty nodes that other tests start"]
+fn manual_faulty_node() {
+    wmall_tests::faulty_node::main();
+}

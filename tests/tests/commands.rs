@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -17,6 +17,7 @@ use wmall_tests::{Cluster, binary, bytes, wait_until, wmall};
 const LIMIT: Duration = Duration::from_secs(30);
 
 #[test]
+#[ignore = "test-all"]
 fn commands_are_whole() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -41,14 +42,10 @@ fn hidden(folder: &std::path::Path) -> Vec<String> {
 
 /// Waits for a process to exit and returns its exit code.
 fn exit_of(child: &mut Child) -> i32 {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            return status.code().unwrap_or(-1);
-        }
-        assert!(Instant::now() < deadline, "it does not end");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the process exits", LIMIT, || {
+        child.try_wait().unwrap().is_some()
+    });
+    child.wait().unwrap().code().unwrap_or(-1)
 }
 
 fn two_gets_into_one_file(cluster: &Cluster) {
@@ -375,7 +372,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
 
 /// Suspends a put, as closing a laptop's lid would, for longer than the overall timeout of a chunk.
 #[test]
-#[ignore = "soak: takes a minute"]
+#[ignore = "test-all"]
 fn a_put_whose_process_was_stopped_goes_on() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(9, 200 << 20);

@@ -1,8 +1,11 @@
 //! Repeatedly kills all nodes together, at random moments.
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
-fn nothing_acknowledged_is_lost_in_ten_kills_of_everything() {
-    let tally = wmall_tests::cycles::run(10, 1);
+#[ignore = "test-all"]
+fn nothing_acknowledged_is_lost_when_everything_is_killed() {
+    let rounds = std::env::var("WMALL_ROUNDS").map_or(10, |rounds| rounds.parse().unwrap());
+    let tally = wmall_tests::cycles::run(rounds, 1);
+
+    println!("{rounds} rounds: {tally:?}");
     assert!(tally.acknowledged > 0 && tally.batched > 0, "{tally:?}");
 }

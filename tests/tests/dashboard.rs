@@ -241,7 +241,7 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
     );
     let link = links(&cluster).remove(0);
     let url = link.split_once("/login").unwrap().0;
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let folder = wmall_tests::repository().join("tests");
     let program = wmall_tests::binary().display().to_string();
     let net = cluster.folder().display().to_string();
     let output = Command::new("node")

@@ -36,6 +36,7 @@ fn pieces(status: &Value) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     let cluster = quick();
     cluster.run(&["bucket", "create", "b"]);
@@ -102,6 +103,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_bucket_s_rules_hold() {
     let cluster = quick();
     let file = cluster.write("in", &bytes(1, 100_000));
@@ -169,6 +171,7 @@ fn a_bucket_s_rules_hold() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn chunks_that_the_cluster_has_are_not_sent_again() {
     // Use one metadata node, since a lagging one would cause some chunks to be sent again.
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
@@ -204,6 +207,7 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
     let cluster = quick();
     let content = bytes(1, 20 << 20);
@@ -245,6 +249,7 @@ fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
     let cluster = quick();
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);

@@ -64,6 +64,7 @@ fn cluster() -> Cluster {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn directories_are_copied_compared_and_removed() {
     let cluster = cluster();
     let (source, copy) = (cluster.path("source"), cluster.path("copy"));
@@ -334,6 +335,7 @@ fn bad_files_fail_alone(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn watch_follows_a_directory_and_never_stores_a_torn_file() {
     let (cluster, stop) = (cluster(), AtomicBool::new(false));
     let source = cluster.path("node");
@@ -424,6 +426,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn interrupted_transfers_continue_with_what_is_missing() {
     let cluster = cluster();
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);

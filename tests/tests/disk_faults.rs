@@ -11,6 +11,7 @@ use wmall_tests::{Cluster, bytes, wmall, wmall_fails};
 const LONG: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "test-all"]
 fn idle_connections_and_missing_mounts_fail_no_disk() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(7, 300_000);

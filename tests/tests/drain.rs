@@ -23,7 +23,7 @@ fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty() {
     // Pieces uploaded to a slot that has since moved are kept until their upload is too old to commit.
     let options = ["--metadata", "1", "--data", "5", "--upload-grace", "15s"];
@@ -74,6 +74,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.put(&cluster.write("in", b"x"), &[]);
@@ -90,7 +91,7 @@ fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
 
 /// The fourth node has free space, but its zone already holds its share of each replica set.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--zones", "3"]);
     cluster.put(
@@ -108,7 +109,7 @@ fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
 /// An unreadable piece blocks only its own slot. Everything else moves, the job reports what remains, and it
 /// completes once the affected file is purged.
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
     let options = [
         "--metadata",

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use wmall_tests::{Cluster, bytes, wait_until, wmall, wmall_fails};
 
 #[test]
+#[ignore = "test-all"]
 fn wrong_names_and_numbers() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(1, 1000));
@@ -103,6 +104,7 @@ fn wrong_names_and_numbers() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn who_may_not_and_who_cannot() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(2, 1000));
@@ -136,6 +138,7 @@ fn who_may_not_and_who_cannot() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn configurations_and_folders() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let node = |name: &str, file: &str| cluster.folder().join("nodes").join(name).join(file);
@@ -273,6 +276,7 @@ fn configurations_and_folders() {
 
 /// A file is modified during its put. The mixed content is not committed, and no object is created.
 #[test]
+#[ignore = "test-all"]
 fn a_file_that_changes_while_it_is_read() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -301,6 +305,7 @@ fn a_file_that_changes_while_it_is_read() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn unreachable_within_the_deadline() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let file = cluster.write("in", &bytes(3, 100_000));
@@ -333,7 +338,7 @@ fn unreachable_within_the_deadline() {
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_member_that_is_behind_proves_no_pool_to_be_missing() {
     let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
     cluster.devnet("stop", "metadata-1", &[]);

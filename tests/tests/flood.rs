@@ -14,6 +14,7 @@ const GROWTH: u64 = 64 << 10;
 const LENGTH: Duration = Duration::from_secs(8);
 
 #[test]
+#[ignore = "test-all"]
 fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     let file = cluster.write("file", &bytes(1, 500_000));

@@ -4,6 +4,7 @@
 use std::fs;
 
 use wmall_chain_runtime::{assets, council, duties, keys, records};
+use wmall_fuzz::{TARGETS, small_genesis};
 use wmall_ledger::{AccountId, AssetId, Signed, Transaction, Unsigned};
 use wmall_proto::ids::ClusterId;
 use wmall_proto::join::{JoinAddress, JoinRequest, JoinToken};
@@ -11,7 +12,6 @@ use wmall_proto::rpc::{MetadataRequest, Query, Response};
 use wmall_proto::{ChunkId, NodeName, PoolId, Role, RpcError, codec};
 use wmall_rbft::{ChainId, Digest, Nonce};
 use wmall_rbft_sim::{Any, Rng};
-use wmall_tests::fuzz::{TARGETS, small_genesis};
 use wmall_tests::{bytes, repository};
 
 /// Number of mutations of each input.

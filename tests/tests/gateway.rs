@@ -183,6 +183,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn exactly_one_of_a_hundred_conditional_writers_wins() {
     let (cluster, s3) = small_cluster();
     let gateways = [s3, S3::of(&cluster, "gateway-2")];
@@ -220,6 +221,7 @@ fn exactly_one_of_a_hundred_conditional_writers_wins() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn any_gateway_continues_a_multipart_upload() {
     let (cluster, first) = small_cluster();
     let second = S3::of(&cluster, "gateway-2");
@@ -281,6 +283,7 @@ fn any_gateway_continues_a_multipart_upload() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     let (cluster, admin) = small_cluster();
     cluster.run(&["bucket", "create", "locked", "--retain", "1h"]);
@@ -435,6 +438,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_request_that_is_not_understood_changes_nothing() {
     let (cluster, s3) = small_cluster();
     let cid = s3

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use tokio::runtime::Handle;
 use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_manifest::Manifest;
 use wmall_proto::chunk::ChunkCommit;
@@ -126,6 +127,27 @@ impl Caller {
         results
     }
 
+    /// Waits until every data node denies this caller a read of the chunk.
+    fn wait_denied(&self, chunk: ChunkId, pass: Option<Pass>) {
+        let read = ReadRequest {
+            pool: POOL,
+            chunk,
+            disk: None,
+            slot: None,
+            offset: 0,
+            length: 1,
+        };
+        let request = Request::Granted(Vec::from_iter(pass), DataRequest::ReadPiece(read));
+
+        for node in self.client.topology().nodes.values() {
+            let target = Target::data(&node.name, &node.address);
+            let ask = || Handle::current().block_on(self.endpoint.ask(&target, &request, TIMEOUT));
+            wait_until("the data node denies the read", TIMEOUT, || {
+                tokio::task::block_in_place(ask).is_err_and(|error| error.code == ErrorCode::Denied)
+            });
+        }
+    }
+
     async fn read(&self, file: FileId) -> Result<Vec<u8>, ErrorCode> {
         self.client
             .read(&Source::File(file), u64::MAX)
@@ -245,6 +267,7 @@ async fn knowing_chunk_ids_gives_no_access(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     let cluster = up(&["--metadata", "1"]);
     cluster.wait_answer(
@@ -347,14 +370,15 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
         alice.client.get(&source, None).await.unwrap(),
     ];
     let mut received = survives.next().await.unwrap().unwrap().to_vec();
+    let voided = alice.pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "mallory"]);
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    alice.wait_denied(chunk, Some(voided));
     survives.copy_to(&mut received, None).await.unwrap();
     assert!(received == long);
 
     let pass = alice.pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "alice", "theirs:read"]);
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    alice.wait_denied(chunk, Some(pass));
     assert_eq!(
         alice.try_every_call(chunk, Some(pass)).await,
         [Err(ErrorCode::Denied); 5]
@@ -365,6 +389,7 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum() {
     let cluster = up(&["--feature-level", "5"]);
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
@@ -379,7 +404,7 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
     cluster.run(&["upgrade", "finalize"]);
     assert_eq!(mallory.read(file.id()).await.unwrap(), b"secret");
     assert_eq!(cluster.json(&["user", "grants", "on"])["grants"], "on");
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    mallory.wait_denied(file.chunks()[0], None);
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
     assert_eq!(alice.read(file.id()).await.unwrap(), b"secret");
 
@@ -419,6 +444,7 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_gateway_reads_by_id_only_what_the_key_may_read() {
     let cluster = up(&["--metadata", "1", "--gateway", "1"]);
     let cid = cluster.put(&cluster.write("in", &bytes(3, 48 << 20)), &["ours/big"]);
@@ -446,6 +472,7 @@ fn a_gateway_reads_by_id_only_what_the_key_may_read() {
     std::io::Read::read_exact(&mut stream, &mut status).unwrap();
     assert_eq!(&status, b"HTTP/1.1 200");
     cluster.run(&["bucket", "set", "ours", "--public=false"]);
+    // The gateway checks a running download again after a second, but only when it is read.
     std::thread::sleep(Duration::from_secs(2));
     let mut rest = Vec::new();
     drop(std::io::Read::read_to_end(&mut stream, &mut rest));

@@ -51,7 +51,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_node_that_is_back_within_the_grace_moves_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "60s"]);
     put_files(&cluster);
@@ -86,7 +86,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
 /// Backfill survives crashes while slots move: of the leader, of source and target nodes, and then of all
 /// nodes together.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn backfill_goes_on_after_every_crash() {
     let cluster = Cluster::up_with(&[
         "--data",
@@ -146,7 +146,7 @@ fn backfill_goes_on_after_every_crash() {
 /// Losing over a quarter of the disks, or two whole zones, at the same time suggests a network partition
 /// rather than dead disks.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "6", "--down-grace", "4s"]);
     let files = put_files(&cluster);

@@ -62,6 +62,7 @@ fn is_healthy(cluster: &Cluster) -> bool {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn broken_promises_are_named_until_they_hold_again() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
     let backups = cluster.path("backups");

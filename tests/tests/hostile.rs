@@ -72,6 +72,7 @@ impl Honest {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn nobody_pays_for_a_hostile_neighbour() {
     // From level 6, read grants would deny the hostile user's reads before they use any resource.
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--feature-level", "5"]);

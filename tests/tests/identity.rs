@@ -67,6 +67,7 @@ fn join_data_node(cluster: &Cluster, token: &str, name: &str) -> Result<String, 
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_token_lets_one_node_in_once() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     let good = token(&cluster, &["--role", "data"]);
@@ -260,6 +261,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_revoked_data_node_is_shut_out_everywhere() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
     let file = cluster.write("file", &bytes(2, 9 << 20));
@@ -357,7 +359,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn certificates_renew_themselves_and_no_request_is_dropped() {
     let life = "12s";
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3", "--certificate-life", life]);

@@ -27,6 +27,7 @@ fn small_cluster() -> Cluster {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn prefixes_directories_and_units_mean_what_people_expect() {
     let cluster = small_cluster();
     let config = cluster.config();
@@ -89,6 +90,7 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
     let cluster = small_cluster();
     cluster.devnet("stop", "data-1", &[]);
@@ -136,6 +138,7 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn the_opentelemetry_variables_are_honoured() {
     let (cluster, collector) = (small_cluster(), Collector::start());
     let put = |variables: &[(&str, &str)]| {
@@ -187,6 +190,7 @@ fn chain_cluster() -> Cluster {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
     let cluster = chain_cluster();
     let operator = cluster
@@ -283,6 +287,7 @@ fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn council_drafts_are_checked_explained_and_independent() {
     let cluster = chain_cluster();
     let member = cluster

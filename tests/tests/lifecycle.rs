@@ -34,6 +34,7 @@ fn wait_until_only_shards_are_left(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     let cluster = up("--gateway");
     let run = |line: &str| cluster.run(&words(line));
@@ -84,7 +85,19 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
         .expect(1, "already_exists");
     assert_eq!(json("job pause 1")["state"], "paused");
     run("bucket lifecycle set old waits --pool cold");
-    std::thread::sleep(std::time::Duration::from_secs(3));
+    // Once a later rule of another bucket has moved as much, this rule has had its turn.
+    run("bucket create witness --pool 3x");
+    cluster.put(
+        &cluster.write("in", &bytes(2, large.len())),
+        &["witness/x", "--chunk-size", "64K"],
+    );
+    run("bucket lifecycle set witness moves --pool cold");
+    cluster.wait_answer(
+        &words("file show witness/x"),
+        "the other rule acts",
+        LONG,
+        |file| file["pool"] == "cold",
+    );
     assert_eq!(
         json("file show old/large")["pool"],
         "3x",
@@ -98,6 +111,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     cluster.devnet("kill", &cluster.leader(), &[]);
     run("job watch 2 --wait 2m");
     run("bucket move secret --pool cold --wait");
+    run("bucket move witness --pool cold --wait");
     assert_eq!(json("ls old"), listed);
     s3.complete(&upload, &[part.header("etag").into()]).is(200);
     // The upload was in progress, so its part is still in the old pool.
@@ -126,7 +140,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
 }
 
 #[test]
-#[ignore = "test-all: takes a minute or more"]
+#[ignore = "test-all"]
 fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
     let cluster = up("--metadata 1");
     let run = |line: &str| cluster.run(&words(line));

@@ -24,10 +24,9 @@ const CLIENTS: u64 = 16;
 const OWN_CLIENTS: u64 = 4;
 const NAMES: u64 = 6;
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
-const RUN: Duration = Duration::from_millis(5500);
-const LONG: Duration = Duration::from_secs(30);
-/// Number of responses that a restored cluster must give before its round ends.
-const ANSWERS_AFTER: usize = 200;
+const LONG: Duration = Duration::from_secs(60);
+/// Number of responses that the cluster must give before each fault, and again after its repair.
+const ANSWERS: usize = 300;
 
 type Log = Arc<Mutex<Vec<(u64, Operation)>>>;
 
@@ -136,7 +135,7 @@ impl Caller {
         (log, pause): (Log, Arc<Pause>),
     ) {
         let now = || start.elapsed().as_nanos() as u64;
-        while start.elapsed() < RUN || pause.goes_on.load(Ordering::Relaxed) {
+        while pause.goes_on.load(Ordering::Relaxed) {
             if pause.no_cluster.load(Ordering::Relaxed) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
@@ -377,13 +376,14 @@ impl Subject {
                 let copy = self.copy_of(&leader);
                 let _ = std::fs::remove_dir_all(&copy);
                 copy_folder(&self.data_of(&leader), &copy);
-                wait(1500);
+                wait_until("another member leads", LONG, || self.leader() != leader);
                 self.start(&leader);
                 assert!(self.runs(&leader), "{leader} does not start again");
             }
             Fault::Frozen => {
                 self.signal(&leader, Signal::STOP);
-                wait(3500);
+                wait_until("another member leads", LONG, || self.leader() != leader);
+                wait(500);
                 self.signal(&leader, Signal::CONT);
             }
             Fault::Cut(cut) => {
@@ -391,12 +391,7 @@ impl Subject {
                     panic!("they can't be cut off")
                 };
                 cluster.cut(&leader, cut);
-                wait(2500);
-                assert_ne!(
-                    cluster.leader(),
-                    leader,
-                    "{cut:?}: it was cut off, and another leads"
-                );
+                wait_until("another member leads", LONG, || cluster.leader() != leader);
                 wait(500);
                 cluster.heal();
             }
@@ -554,6 +549,12 @@ fn copy_folder(from: &Path, to: &Path) {
     );
 }
 
+fn wait_for_answers(log: &Log) {
+    let count = || answers(&log.lock().unwrap());
+    let before = count();
+    wait_until("the cluster answers", LONG, || count() > before + ANSWERS);
+}
+
 /// Runs a command that needs no running cluster, and parses its JSON output.
 fn json(args: &[&str]) -> Value {
     let output = wmall(&[&["-q", "-o", "json"], args].concat());
@@ -579,6 +580,7 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
     let (mut answered, mut unanswered) = (0, 0);
     for round in 0..runs {
         let (log, start, pause) = (Log::default(), Instant::now(), Arc::new(Pause::default()));
+        pause.goes_on.store(true, Ordering::Relaxed);
         let mut clients = JoinSet::new();
         let shared = Client::connect(&config).await.unwrap();
         for number in 0..CLIENTS {
@@ -601,18 +603,11 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
             };
             clients.spawn(client.run(bucket.clone(), round, start, (log.clone(), pause.clone())));
         }
-        tokio::time::sleep(Duration::from_millis(600)).await;
         let fault = subject.fault(round);
-        let restores = matches!(fault, Fault::Restored);
-        pause.goes_on.store(restores, Ordering::Relaxed);
         tokio::task::block_in_place(|| {
+            wait_for_answers(&log);
             subject.disturb(fault, &pause);
-            if restores {
-                let before = answers(&log.lock().unwrap());
-                wait_until("the restored cluster answers", LONG, || {
-                    answers(&log.lock().unwrap()) > before + ANSWERS_AFTER
-                });
-            }
+            wait_for_answers(&log);
         });
         pause.goes_on.store(false, Ordering::Relaxed);
         while let Some(ended) = clients.join_next().await {

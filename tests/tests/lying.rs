@@ -12,7 +12,7 @@ const LONG: Duration = Duration::from_secs(120);
 
 /// Replaces a data node with a Byzantine one.
 fn liar(cluster: &Cluster, name: &str, lies: &[&str]) -> ByzantineNode {
-    ByzantineNode::instead_of(cluster, name, env!("CARGO_BIN_EXE_byzantine_node"), lies)
+    ByzantineNode::instead_of(cluster, name, lies)
 }
 
 /// Starts a cluster with frequent challenges and a pool named `p`.
@@ -34,12 +34,13 @@ fn put_some(cluster: &Cluster, from: u64) -> Files {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn wrong_bytes_of_copies_reach_no_reader_and_lead_to_quarantine() {
     wrong_bytes_are_found_out("5", "3x");
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn wrong_bytes_of_shards_reach_no_reader_and_lead_to_quarantine() {
     wrong_bytes_are_found_out("7", "rs:4+2");
 }
@@ -92,12 +93,13 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn who_withholds_copies_is_found_out() {
     withholding_is_found_out("5", "3x");
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn who_withholds_shards_is_found_out() {
     withholding_is_found_out("7", "rs:4+2");
 }
@@ -150,13 +152,13 @@ fn false_promises_are_found_out(data: &str, scheme: &str) {
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn copies_that_were_promised_and_never_stored_are_missed_without_being_read() {
     false_promises_are_found_out("3", "3x");
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn shards_that_were_promised_and_never_stored_are_missed_without_being_read() {
     false_promises_are_found_out("6", "rs:4+2");
 }
@@ -164,6 +166,7 @@ fn shards_that_were_promised_and_never_stored_are_missed_without_being_read() {
 /// A node claims to be full of dead bytes, and requests a huge weight and a different zone. No other node is
 /// affected, and the layout change waits for an operator.
 #[test]
+#[ignore = "test-all"]
 fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5"]);
     let config = cluster.node_config("data-3");

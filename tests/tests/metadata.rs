@@ -148,6 +148,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
 }
 
 #[test]
+#[ignore = "test-all"]
 fn backups_are_written_by_the_clock_and_old_ones_go() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -189,6 +190,7 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let content = bytes(1, 1_000_000);
@@ -276,7 +278,7 @@ fn wait_for_all_at(cluster: &Cluster, member: &str) {
 /// Two of three members are lost permanently. All data is recovered from the third, and two new members join
 /// it.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -405,6 +407,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_rotten_raft_log_is_refused_and_says_what_to_do() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     for i in 0..20 {

@@ -63,6 +63,7 @@ fn assert_migrated(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
     let cluster = new_cluster();
     let root = tempfile::tempdir().unwrap();
@@ -133,6 +134,7 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
     let root = tempfile::tempdir().unwrap();
     unpack("format_1", root.path());
@@ -210,8 +212,8 @@ impl Drop for OldDevnet {
 }
 
 #[test]
-#[ignore = "soak: too long for CI; builds the first release"]
-fn a_cluster_of_the_real_first_release_is_migrated_despite_kills() {
+#[ignore = "soak: builds the first release"]
+fn soak_cluster_of_format_1_is_migrated_despite_kills() {
     let Some(release) = built_release(FORMAT_1) else {
         return;
     };

@@ -142,8 +142,7 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
 /// Checks the alerts for a disk that takes seconds per write, and for a node that repeatedly becomes
 /// unresponsive.
 fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Prometheus) {
-    let program = env!("CARGO_BIN_EXE_byzantine_node");
-    let slow = ByzantineNode::instead_of(cluster, "data-3", program, &["slow"]);
+    let slow = ByzantineNode::instead_of(cluster, "data-3", &["slow"]);
     let mut seed = 100;
     wait_until("DISK_SLOW is told", LONG, || {
         seed += 1;
@@ -270,7 +269,7 @@ fn rules_fire_and_clear_and_are_explained() {
 #[ignore = "test-all: needs systemd"]
 fn systemd_takes_the_units_and_hears_of_a_node() {
     let folder = tempfile::tempdir().unwrap();
-    let units = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/systemd");
+    let units = wmall_tests::repository().join("deploy/systemd");
     let program = wmall_tests::binary().display().to_string();
     for role in [
         "metadata-node",

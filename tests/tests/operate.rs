@@ -18,7 +18,7 @@ fn put_some(cluster: &Cluster) -> Files {
 /// A drain is a job that can be listed, paused, resumed and cancelled, and that completes across a leader
 /// change.
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     let cluster = Cluster::up_with(&["--data", "5"]);
     // Move few slots at a time, so that the job can be paused while it is in progress.
@@ -279,6 +279,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_layout_is_staged_shown_and_applied_by_its_version() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5"]);
     put_some(&cluster);
@@ -357,6 +358,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
 /// A node in maintenance is not treated as lost, and maintenance that would make chunks unreadable is
 /// rejected.
 #[test]
+#[ignore = "test-all"]
 fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "4s"]);
     put_some(&cluster);
@@ -408,6 +410,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
 /// Checks the redundancy grades of a file, a placement group, a disk and a node, both now and after a
 /// hypothetical loss.
 #[test]
+#[ignore = "test-all"]
 fn grades_are_told_for_every_place() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--down-grace", "60s"]);
     let files = put_some(&cluster);
@@ -471,6 +474,7 @@ fn grades_are_told_for_every_place() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_forecast_is_made_from_what_was_stored() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--disk-bytes", "1G"]);
     assert_eq!(cluster.json(&["capacity", "forecast"]), Value::Null);

@@ -281,7 +281,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
 /// A disk's file system is smaller than its configured size. When full, the disk rejects writes without being
 /// marked failed, its data stays readable, and deleting frees space.
 #[test]
-#[ignore = "soak: needs root"]
+#[ignore = "test-all: needs root"]
 fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     if !is_root() {
         return;

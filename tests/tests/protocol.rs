@@ -105,6 +105,7 @@ async fn put(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn data_nodes_take_only_what_is_what_it_says() {
     let fixture = fixture().await;
     let client = fixture.endpoint("identities/client");
@@ -196,6 +197,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
 /// A request that names a disk must be served from that disk. If a node could substitute another disk's
 /// piece, corruption on the named disk would go unnoticed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn a_piece_is_asked_of_one_disk() {
     let fixture = fixture().await;
     let content = b"on one disk and no other".repeat(100);
@@ -271,6 +273,7 @@ async fn a_piece_is_asked_of_one_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
     let fixture = fixture().await;
     let (name, scheme) = ("rs".parse().unwrap(), "rs:2+1".parse().unwrap());
@@ -343,6 +346,7 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
 /// A listing of missing pieces from before a metadata restore must not close current repair tickets, whatever
 /// its log index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     let fixture = fixture().await;
     let topology = fixture.store.topology();
@@ -423,6 +427,7 @@ fn the_bytes_of_calls_and_answers_stay_as_they_are() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
     let fixture = fixture().await;
     let root = fixture.cluster.layout().root().to_path_buf();
@@ -500,6 +505,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
 
 /// A hostile data node with a valid certificate registers arbitrary disks, weights and zones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() {
     let fixture = fixture().await;
     let root = fixture.cluster.layout().root().to_path_buf();
@@ -620,6 +626,7 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
 async fn a_dropped_put_leaves_no_file_and_the_next_one_goes_well() {
     let fixture = fixture().await;
     let content = wmall_tests::bytes(8, 30 << 20);

@@ -152,7 +152,7 @@ fn assert_no_panic(cluster: &Cluster, nodes: &[&str]) {
 /// Two of three members acknowledge a put, and one of them then loses its data. Together with the third,
 /// which never saw the put, it would form a majority that has lost the put.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_member_whose_folder_was_made_anew_takes_no_part() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -224,7 +224,7 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
 }
 
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -266,6 +266,7 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
     let cluster = Cluster::up_with(&["--data", "1"]);
     let snapshot = cluster.path("meta.snap");
@@ -332,7 +333,7 @@ fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "test-all: takes half a minute"]
+#[ignore = "test-all"]
 fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -372,7 +373,7 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
 /// Without its snapshots, the member's purged log has no starting state. It recovers completely from a
 /// snapshot of the leader's.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -421,6 +422,8 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
             .iter()
             .any(|m| m["name"] == member && m["leader"] == true)
     });
+    // A data node counts as unresponsive until it has found the new leader.
+    cluster.wait_heartbeats(1);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
     cluster.assert_deep(&files);
     assert_no_panic(&cluster, &MEMBERS);
@@ -517,6 +520,7 @@ impl PutBackDisk<'_> {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
@@ -594,7 +598,7 @@ fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str)
 
 /// Two processes have the same name, identity and disks. One remains the node, and the other is rejected.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_second_process_of_a_data_node_is_refused_and_named() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let mut files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);

@@ -3,14 +3,10 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use wmall_tests::binary;
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
+use wmall_tests::{binary, repository};
 
 /// Stands for a line break inside a command, so that each command is one line of the table `commands`.
 const LINE_BREAK: char = '\x0b';
@@ -52,13 +48,13 @@ fn commands_of(text: &str) -> Vec<(String, String)> {
 /// Returns the commands of all documents, each with its `DOCUMENT: HEADING`.
 fn commands() -> Vec<(String, String)> {
     let below = |name| {
-        fs::read_dir(root().join(name))
+        fs::read_dir(repository().join(name))
             .unwrap()
             .map(|entry| entry.unwrap().path())
     };
     let files = below("docs")
         .chain(below("docs/guides"))
-        .chain([root().join("README.md")]);
+        .chain([repository().join("README.md")]);
     let of = |path: PathBuf| {
         let name = path.file_stem().unwrap().display().to_string();
         let all = commands_of(&fs::read_to_string(path).unwrap()).into_iter();
@@ -81,7 +77,7 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
     let mut shell = Command::new("timeout");
     shell
         .args(["600", "bash"])
-        .arg(root().join(format!("tests/journeys/{journey}.sh")));
+        .arg(repository().join(format!("tests/journeys/{journey}.sh")));
     let output = shell
         .current_dir(directory.path())
         .env("WMALL_BIN", binary())

@@ -8,7 +8,7 @@ use wmall_tests::Cluster;
 
 #[test]
 #[ignore = "real: needs files"]
-fn files_of_yours_come_back_identical() {
+fn real_files_come_back_identical() {
     let Some(folder) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else {
         return;
     };

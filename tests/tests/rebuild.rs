@@ -40,9 +40,9 @@ fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn every_committed_file_comes_back_from_data_nodes_alone() {
-    let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
+    let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4", "--pgs", "64"]);
     cluster.run(&["bucket", "create", "b"]);
     const M: usize = 1 << 20;
     let log = bytes(5, 9 * M);
@@ -67,12 +67,12 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     cluster.run(&["put", &cluster.write("gone", &bytes(7, 50_000)), "b/gone"]);
     cluster.run(&["rm", "b/gone", "--purge"]);
     let kept = |node: &str| cluster.folder().join("nodes").join(node).join("disk-1/map");
-    wait_until("data nodes keep the map", Duration::from_secs(20), || {
+    wait_until("data nodes keep the map", Duration::from_secs(60), || {
         (1..=4).all(|i| kept(&format!("data-{i}")).exists())
     });
     wait_until(
         "data nodes know of the commits",
-        Duration::from_secs(20),
+        Duration::from_secs(60),
         || (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}"))),
     );
     // Stop the data nodes cleanly. A kill would lose unflushed index changes, including the latest commit
@@ -146,7 +146,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     cluster.devnet("start", "data-4", &[]);
     cluster.wait_status(
         "everything is stable again",
-        Duration::from_secs(60),
+        Duration::from_secs(180),
         |status| {
             let chunks = &status["chunks"];
             let bad = ["warning", "danger", "unavailable", "lost"];

@@ -227,6 +227,7 @@ fn restore_the_backup(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_cluster_of_format_2_is_read_extended_and_restored() {
     let Restored { cluster, .. } = &Restored::start("format_2");
     read_and_extend_the_store(cluster);
@@ -250,6 +251,7 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
 
 /// With `WMALL_RECORD=FILE`, this records the interface of the binary under test instead of checking it.
 #[test]
+#[ignore = "test-all"]
 fn nothing_that_a_release_offered_has_disappeared() {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 3 --pgs 16 --validators 4 --gateway",

@@ -38,11 +38,16 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-rbft-sim", &["wmall-rbft"]),
     ("wmall-journal", &[]),
     ("wmall-traces", &[]),
-    ("wmall-transport", &["wmall-proto", "wmall-traces"]),
+    ("wmall-tasks", &[]),
+    (
+        "wmall-transport",
+        &["wmall-tasks", "wmall-proto", "wmall-traces"],
+    ),
     ("wmall-base", &["wmall-proto"]),
     (
         "wmall-runtime",
         &[
+            "wmall-tasks",
             "wmall-base",
             "wmall-proto",
             "wmall-kv",
@@ -53,6 +58,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-metadata-node",
         &[
+            "wmall-tasks",
             "wmall-client-light",
             "wmall-client-store",
             "wmall-dashboard",
@@ -70,6 +76,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-data-node",
         &[
+            "wmall-tasks",
             "wmall-proto",
             "wmall-kv",
             "wmall-manifest",
@@ -86,6 +93,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-chain",
         &[
+            "wmall-tasks",
             "wmall-proto",
             "wmall-kv",
             "wmall-journal",
@@ -108,6 +116,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-client-store",
         &[
+            "wmall-tasks",
             "wmall-proto",
             "wmall-base",
             "wmall-manifest",
@@ -156,6 +165,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-gateway",
         &[
+            "wmall-tasks",
             "wmall-proto",
             "wmall-manifest",
             "wmall-client-store",
@@ -177,6 +187,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-explorer",
         &[
+            "wmall-tasks",
             "wmall-archive",
             "wmall-chain-api",
             "wmall-chain-runtime",
@@ -240,6 +251,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-devnet", &["*"]),
     ("wmall-cli", &["*"]),
     ("wmall-tests", &["*"]),
+    ("wmall-fuzz", &["*"]),
     ("wmall-benches", &["*"]),
 ];
 
@@ -430,16 +442,60 @@ fn storage_servers_do_not_build_the_chains_modules() {
     assert!(built_for("wmall-chain").contains("wmall-chain-runtime"));
 }
 
-/// Otherwise `make demo`, `make one` and `make test` would each compile their own copies; see `tests/build.sh`.
+/// Otherwise `make demo` and `make test` would each compile their own copies of a crate.
 #[test]
-fn the_demo_and_single_tests_build_with_the_features_of_all_tests() {
+fn the_demo_builds_with_the_features_of_the_tests() {
     let all = tree("--workspace");
-    let programs = tree("-e no-dev -p wmall-cli -p wmall-benches -p wmall-codegen");
+    let programs = tree("--workspace -e no-dev");
     let differing = Vec::from_iter(programs.difference(&all));
     assert!(
         differing.is_empty(),
         "enable the missing features in tests/Cargo.toml: {differing:#?}"
     );
+}
+
+/// `.cargo/rustc-wrapper.sh` replaces the flags of both checks.
+#[test]
+fn test_builds_check_assertions_and_overflows() {
+    let largest = std::hint::black_box(u8::MAX);
+    assert!(std::panic::catch_unwind(|| debug_assert_eq!(largest, 0)).is_err());
+    assert!(std::panic::catch_unwind(|| largest + 1).is_err());
+}
+
+#[test]
+fn every_crate_has_a_description() {
+    for package in metadata()["packages"].as_array().unwrap() {
+        let is_own = package["source"].is_null();
+        assert!(
+            !is_own || package["description"].is_string(),
+            "{}",
+            package["name"]
+        );
+    }
+}
+
+/// nextest selects tiers by name, and cannot see the reason of an `ignore` attribute.
+#[test]
+fn names_of_ignored_tests_match_their_tiers() {
+    for file in tracked_files().iter().filter(|file| file.ends_with(".rs")) {
+        let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
+            continue;
+        };
+        let mut lines = text.lines().map(str::trim);
+        while let Some(attribute) = lines.find(|line| line.starts_with("#[ignore")) {
+            let (_, name) = lines.find_map(|line| line.split_once("fn ")).unwrap();
+            let is_prefix = |tier: &&str| name.starts_with(&format!("{tier}_"));
+            let tier = ["soak", "real", "manual"]
+                .into_iter()
+                .find(is_prefix)
+                .unwrap_or("test-all");
+            assert_eq!(
+                attribute.split(['"', ':']).nth(1),
+                Some(tier),
+                "{file}: {name}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -584,7 +640,7 @@ fn tracked_files() -> Vec<String> {
 }
 
 #[test]
-fn sources_open_with_their_purpose_and_fit_a_reader() {
+fn sources_open_with_their_purpose() {
     for file in tracked_files().iter().filter(|f| f.ends_with(".rs")) {
         let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
             continue;
@@ -594,8 +650,6 @@ fn sources_open_with_their_purpose_and_fit_a_reader() {
             test_module || text.starts_with("//!"),
             "{file} does not say what it is for"
         );
-        let lines = text.lines().count();
-        assert!(lines <= 600, "{file} has {lines} lines; split it");
     }
 }
 

@@ -104,6 +104,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(7, 300_000);
@@ -148,6 +149,7 @@ fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn ranges_are_inclusive_and_end_with_the_file() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(9, 200_000);
@@ -183,6 +185,7 @@ fn ranges_are_inclusive_and_end_with_the_file() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(10, 400_000);
@@ -217,6 +220,7 @@ fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn proofs_are_checked_offline() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(3, 5 * 65_536 + 10);

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use wmall_tests::{Cluster, segments, wait_until};
 
+use crate::lifecycle::words;
+
 const LONG: Duration = Duration::from_secs(90);
 
 /// Corrupts every hundredth piece on a stopped node's disk, starting with the first. Returns how many.
@@ -13,23 +15,18 @@ fn rot(cluster: &Cluster, node: &str) -> usize {
 }
 
 #[test]
-fn one_copy_in_a_hundred_rots_and_all_of_them_are_found_and_healed() {
-    rot_is_found_and_healed(4, "3x");
-}
-
-#[test]
-#[ignore = "soak: a variant"]
-fn one_shard_in_a_hundred_rots_and_all_of_them_are_found_and_healed() {
-    rot_is_found_and_healed(7, "rs:4+2");
-}
-
-fn rot_is_found_and_healed(data: usize, scheme: &str) {
-    let number = data.to_string();
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", &number, "--scrub-pass", "6s"]);
-    cluster.run(&["pool", "create", "p", "--scheme", scheme, "--pgs", "64"]);
-    let files = cluster.put_files(1..9, 3 << 20, &["--pool", "p", "--chunk-size", "64K"]);
+#[ignore = "test-all"]
+fn rotten_replicas_and_shards_are_all_found_and_healed() {
+    let cluster = Cluster::up_with(&words(
+        "--metadata 1 --data 7 --scrub-pass 6s --pgs 64 --scheme 3x --scheme rs:4+2",
+    ));
+    // Each node gets over a hundred pieces of each pool, so both kinds rot.
+    let put = |seeds, scheme| {
+        cluster.put_files(seeds, 3 << 20, &["--chunk-size", "64K", "--scheme", scheme])
+    };
+    let files = [put(1..9, "3x"), put(9..17, "rs:4+2")].concat();
     let metric = |node: &str, name: &str| -> u64 { cluster.metric(node, name) };
-    let nodes: Vec<String> = (1..=data).map(|i| format!("data-{i}")).collect();
+    let nodes: Vec<String> = (1..=7).map(|i| format!("data-{i}")).collect();
     let passes = |least: u64| {
         nodes
             .iter()
@@ -96,7 +93,7 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
 
 /// An interrupted scrub pass resumes where it stopped, without rereading the pieces from before the restart.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn a_scrub_goes_on_after_a_restart() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--scrub-pass", "1h"]);
     cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);

@@ -8,23 +8,24 @@ use serde_json::Value;
 use wmall_tests::status::{all_stable, chunks, disk, slots};
 use wmall_tests::{Cluster, wait_until};
 
+use crate::lifecycle::words;
+
 const LONG: Duration = Duration::from_secs(90);
 
 /// Kills a second node when about `percent` percent of the first node's slots have been rebuilt.
-fn a_second_dies(percent: u64, scheme: &[&str], data: &str) {
-    let options = [
-        "--metadata",
-        "1",
-        "--data",
-        data,
-        "--down-grace",
-        "4s",
-        "--pgs",
-        "256",
-    ];
-    let cluster = Cluster::up_with(&[&options[..], scheme].concat());
-    cluster.limit_moves("metadata-1", 16);
-    let files = cluster.put_files(1..7, 2 << 20, &[&["--chunk-size", "256K"], scheme].concat());
+fn a_second_dies(percent: u64) {
+    let cluster = Cluster::up_with(&words(
+        "--metadata 1 --data 8 --down-grace 4s --pgs 128 --scheme 3x --scheme rs:4+2",
+    ));
+    cluster.limit_moves("metadata-1", 4);
+    let put = |seeds, scheme| {
+        cluster.put_files(
+            seeds,
+            2 << 20,
+            &["--chunk-size", "256K", "--scheme", scheme],
+        )
+    };
+    let files = [put(1..7, "3x"), put(7..13, "rs:4+2")].concat();
     cluster.wait_status("everything is stable", LONG, all_stable);
     let of_first = slots(&cluster.json(&["status"]), "data-1");
     cluster.devnet("kill", "data-1", &[]);
@@ -49,49 +50,18 @@ fn a_second_dies(percent: u64, scheme: &[&str], data: &str) {
     cluster.assert_deep(&files);
 }
 
-const COPIES: &[&str] = &[];
-const SHARDS: &[&str] = &["--scheme", "rs:4+2"];
-
 #[test]
-#[ignore = "soak: a variant"]
-fn three_copies_when_a_tenth_has_been_made_anew() {
-    a_second_dies(10, COPIES, "6");
-}
-
-#[test]
-#[ignore = "soak: a variant"]
-fn three_copies_when_half_has_been_made_anew() {
-    a_second_dies(50, COPIES, "6");
-}
-
-#[test]
-#[ignore = "soak: a variant"]
-fn three_copies_when_nearly_all_has_been_made_anew() {
-    a_second_dies(90, COPIES, "6");
-}
-
-#[test]
-#[ignore = "soak: a variant"]
-fn shards_when_a_tenth_has_been_made_anew() {
-    a_second_dies(10, SHARDS, "8");
-}
-
-#[test]
-#[ignore = "soak: a variant"]
-fn shards_when_half_has_been_made_anew() {
-    a_second_dies(50, SHARDS, "8");
-}
-
-#[test]
-#[ignore = "soak: a variant"]
-fn shards_when_nearly_all_has_been_made_anew() {
-    a_second_dies(90, SHARDS, "8");
+#[ignore = "test-all"]
+fn replicas_and_shards_survive_at_each_stage_of_the_rebuild() {
+    for percent in [10, 50, 90] {
+        a_second_dies(percent);
+    }
 }
 
 /// Two nodes fail together, in zones that have other nodes left. Chunks with a replica on both are rebuilt
 /// first.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn what_is_in_danger_is_made_anew_before_what_is_not() {
     let options = [
         "--metadata",

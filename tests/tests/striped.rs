@@ -40,6 +40,7 @@ fn six_nodes() -> Cluster {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn five_nodes_are_too_few_for_six_pieces() {
     let cluster = Cluster::up();
     let refused = cluster.assert_refused(
@@ -111,6 +112,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn rotten_pieces_on_two_nodes_yield_no_wrong_byte_and_heal_by_being_read() {
     let cluster = six_nodes();
     let content = bytes(3, 12 << 20);
@@ -139,6 +141,7 @@ fn rotten_pieces_on_two_nodes_yield_no_wrong_byte_and_heal_by_being_read() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
     let cluster = six_nodes();
     let contents = [bytes(1, 700_000), bytes(2, 5 << 20), bytes(4, 40)];

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use wmall_tests::{Cluster, bytes, wait_until};
 
 #[test]
+#[ignore = "test-all"]
 fn any_two_of_five_data_nodes_may_go_after_ack_all() {
     let cluster = Cluster::up();
     let content = bytes(1, 20 << 20);
@@ -37,7 +38,7 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     let cluster = Cluster::up();
     let path = cluster.path("big");
@@ -150,7 +151,7 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
 /// After a kill, a node's state database lags behind its log, which is authoritative. A restarted leader must
 /// not serve stale reads while it catches up.
 #[test]
-#[ignore = "soak: a variant"]
+#[ignore = "test-all"]
 fn the_first_answer_after_a_kill_knows_all_that_was_acknowledged() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let members = ["metadata-1", "metadata-2", "metadata-3"];
@@ -164,6 +165,7 @@ fn the_first_answer_after_a_kill_knows_all_that_was_acknowledged() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_wiped_data_node_is_filled_again_and_counted_only_then() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let content = bytes(4, 24 << 20);
@@ -182,6 +184,7 @@ fn a_wiped_data_node_is_filled_again_and_counted_only_then() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(5, 200_000);

@@ -4,7 +4,7 @@
 //! One test uses the real binary of the last release, and `make soak` those of the older ones. In
 //! another, nodes pose as a release that knows only the first feature level.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,20 +14,25 @@ use wmall_runtime::human;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::fixture::{FORMAT_2, V0_2_0, V0_3_0, built_release};
 use wmall_tests::status::{self, is_at_rest};
-use wmall_tests::{Cluster, bytes, role_of, wait_until, wmall};
+use wmall_tests::{Cluster, bytes, faulty_node, role_of, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(120);
 const NEWEST: u64 = wmall_proto::release::LEVELS.len() as u64;
 const FIRST_RULES: [&str; 4] = ["--feature-level", "1", "--protocol", "1"];
 
 /// A process of the earlier release that runs in place of a node.
-struct OlderNode(Child);
+struct OlderNode {
+    child: Child,
+    log: PathBuf,
+}
 
 impl OlderNode {
     fn spawn(cluster: &Cluster, node: &str) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_older_node"));
-        command.arg(role_of(node)).arg(cluster.node_config(node));
-        Self::run(command.stderr(Stdio::piped()))
+        Self::run(
+            faulty_node::command(&cluster.node_config(node), &["older"]),
+            cluster,
+            node,
+        )
     }
 
     /// Starts a node with the real binary of an earlier release.
@@ -37,38 +42,41 @@ impl OlderNode {
             .arg("--config")
             .arg(cluster.node_config(node))
             .args([role_of(node), "run"]);
-        let log =
-            std::fs::File::create(cluster.folder().join(format!("logs/older-{node}.log"))).unwrap();
-        Self::run(command.stderr(log))
+        Self::run(command, cluster, node)
     }
 
-    fn run(command: &mut Command) -> Self {
-        Self(command.stdout(Stdio::null()).spawn().unwrap())
+    fn run(mut command: Command, cluster: &Cluster, node: &str) -> Self {
+        let log = cluster.folder().join(format!("logs/older-{node}.log"));
+        command
+            .stdout(Stdio::null())
+            .stderr(std::fs::File::create(&log).unwrap());
+        Self {
+            child: command.spawn().unwrap(),
+            log,
+        }
     }
 
     /// Stops the process gracefully with SIGTERM, as a supervisor would.
     fn stop(mut self) {
-        assert_eq!(self.0.try_wait().unwrap(), None, "it has run until now");
-        let pid = rustix::process::Pid::from_child(&self.0);
+        assert_eq!(self.child.try_wait().unwrap(), None, "it has run until now");
+        let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-        assert!(self.0.wait().unwrap().success());
+        assert!(self.child.wait().unwrap().success());
     }
 
     /// Waits for the process to exit and returns its stderr.
     fn ended(mut self) -> String {
         wait_until("the earlier release is refused", LONG, || {
-            self.0.try_wait().unwrap().is_some()
+            self.child.try_wait().unwrap().is_some()
         });
-        let mut text = String::new();
-        std::io::Read::read_to_string(&mut self.0.stderr.take().unwrap(), &mut text).unwrap();
-        text
+        std::fs::read_to_string(&self.log).unwrap()
     }
 }
 
 impl Drop for OlderNode {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
@@ -242,6 +250,7 @@ fn soak_cluster_of_format_2_is_upgraded_under_load() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     let cluster = under_load(FIRST_RULES, |cluster, _| {
         // Roll each node back to the earlier release and upgrade it again, one at a time.

@@ -182,7 +182,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
 }
 
 #[test]
-#[ignore = "soak: needs root"]
+#[ignore = "test-all: needs root"]
 fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
     let Some(sites) = up(Quality {
         mbit: 1000.0,
@@ -232,7 +232,7 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
 }
 
 #[test]
-#[ignore = "soak: needs root"]
+#[ignore = "test-all: needs root"]
 fn reads_are_current_after_each_partition() {
     let Some(sites) = up(Quality {
         loss: 0.01,
@@ -267,7 +267,7 @@ fn reads_are_current_after_each_partition() {
 }
 
 #[test]
-#[ignore = "soak: needs root"]
+#[ignore = "test-all: needs root"]
 fn health_warns_about_a_site_that_the_store_cannot_lose() {
     let Some(sites) = up(Quality::CITIES) else {
         return;
@@ -277,7 +277,7 @@ fn health_warns_about_a_site_that_the_store_cannot_lose() {
 }
 
 #[test]
-#[ignore = "soak: needs root"]
+#[ignore = "test-all: needs root"]
 fn the_mailbox_works_on_the_worst_supported_network() {
     const SENDERS: usize = 3;
     let Some(sites) = up(Quality::WORST) else {

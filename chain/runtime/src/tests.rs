@@ -2,6 +2,7 @@
 //! with a naive model. After every block, the balances must add up to the supply.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use ed25519_zebra::SigningKey;
 use proptest::prelude::*;
@@ -37,7 +38,9 @@ const POINTS: AssetId = AssetId(0);
 const NOW: u64 = 1_000_000;
 
 fn key(who: u8) -> SigningKey {
-    SigningKey::from([who + 1; 32])
+    // Deriving the keys again for each use would take half of the models' time.
+    static KEYS: [OnceLock<SigningKey>; 256] = [const { OnceLock::new() }; 256];
+    *KEYS[usize::from(who)].get_or_init(|| SigningKey::from([who + 1; 32]))
 }
 
 fn public(who: u8) -> [u8; 32] {

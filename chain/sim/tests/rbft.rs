@@ -196,8 +196,8 @@ fn any_message_is_taken_or_refused_in_any_state() {
 
 /// The ordinary seeds of a full run must find each bug, without seeds tailored to it.
 #[test]
-#[ignore = "soak: too long for CI; tests the simulator"]
-fn every_planted_bug_is_found() {
+#[ignore = "soak: tests the simulator"]
+fn soak_every_planted_bug_is_found() {
     let (seeds, from) = (number("WMALL_HUNT", HUNT), number("WMALL_FROM", 0));
     let only = std::env::var("WMALL_BUG").unwrap_or_default();
     let bugs: Vec<Bug> = Bug::ALL

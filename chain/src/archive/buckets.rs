@@ -450,7 +450,7 @@ impl Buckets {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
         let (mut file, (parts, pipe)) = (File::create(path).await?, Pipe::new());
-        let reading = crate::spawn::blocking(move || read(pipe));
+        let reading = wmall_tasks::blocking(move || read(pipe));
         while let Some(part) = within(download.next()).await? {
             file.write_all(&part).await?;
             // The reader may finish before the end of the file.

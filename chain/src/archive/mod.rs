@@ -274,7 +274,7 @@ impl Archiver {
         step: impl FnOnce(&mut Draft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let (known, ledger, time) = (self.draft.take(), self.context.ledger.clone(), self.time);
-        let stepped = crate::spawn::blocking(move || {
+        let stepped = wmall_tasks::blocking(move || {
             let mut draft = match known {
                 Some(draft) => draft,
                 None => Draft::open(

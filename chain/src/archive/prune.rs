@@ -88,7 +88,7 @@ impl Sealed<'_> {
             self.ensure_certificate(segment).await?;
         }
         let (ledger, index) = (ledger.clone(), self.index.clone());
-        let pruned = crate::spawn::blocking(move || {
+        let pruned = wmall_tasks::blocking(move || {
             // Flush the index first: after a crash, it could not be brought up to date from pruned blocks.
             index.iter().for_each(|index| index.flush());
             ledger.blocks.prune(keep_from)

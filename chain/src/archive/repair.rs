@@ -124,7 +124,7 @@ impl Sealed<'_> {
             self.rule,
             directory.to_path_buf(),
         );
-        let rebuilt = crate::spawn::blocking(move || {
+        let rebuilt = wmall_tasks::blocking(move || {
             let mut draft = Draft::begin(&directory, &ledger.chain, start)?;
             let last = match draft.extend(
                 &ledger.blocks,
@@ -142,7 +142,7 @@ impl Sealed<'_> {
             draft.first(),
             self.buckets.sealing_key(&self.context.ledger, last).await?,
         );
-        let (path, file) = crate::spawn::blocking(move || draft.cut(last, key))
+        let (path, file) = wmall_tasks::blocking(move || draft.cut(last, key))
             .await
             .map_err(|_| ArchiveError::Ended)??;
         Ok((

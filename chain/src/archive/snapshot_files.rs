@@ -29,7 +29,7 @@ pub(super) struct SnapshotFiles {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, ArchiveError> {
-    Ok(crate::spawn::blocking(work)
+    Ok(wmall_tasks::blocking(work)
         .await
         .map_err(|_| ArchiveError::Ended)??)
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use wmall_ledger::CertifiedCheckpoint;
 use wmall_rbft::{Epoch, Input, Message, Nonce, Record, ValidatorSet};
 use wmall_runtime::Shutdown;
+use wmall_tasks::SpawnBoxed;
 
 use super::event::LocalEvent;
 use super::guard::proves_log_stale;
@@ -149,7 +150,7 @@ impl Engine {
             return;
         };
         let (syncer, archive, own) = (syncer.clone(), archive.clone(), own.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn_boxed(async move {
             let (ledger, status) = (&syncer.ledger, &syncer.consensus);
             let is_new = || ledger.state().head().sequence.0 == 0;
             let mut heights = ledger.subscribe();

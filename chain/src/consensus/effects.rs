@@ -9,6 +9,7 @@ use wmall_ledger::{Body, REMEMBERED, Reader, Unsigned, estimate};
 use wmall_rbft::{
     Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, Time, To,
 };
+use wmall_tasks::SpawnBoxed;
 
 use super::adoption::adopt;
 use super::batch_bounds::BatchBounds;
@@ -162,7 +163,7 @@ impl Engine {
             let _ = own.send(LocalEvent::Synced(Box::new(certificate), outcome));
         };
         self.tasks
-            .spawn(fetching.instrument(wmall_traces::task("recovery", None, None)));
+            .spawn_boxed(fetching.instrument(wmall_traces::task("recovery", None, None)));
     }
 
     /// Restarts consensus from a fetched state, if that is ahead of it. The state may be of a later epoch,

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use wmall_ledger::{Reader, Transaction, join_batch};
 use wmall_rbft::{Batch, Digest, Input, Sequence};
+use wmall_tasks::SpawnBoxed;
 
 use super::event::LocalEvent;
 use super::pending::Pending;
@@ -142,7 +143,7 @@ impl Engine {
         self.parts.mempool.hand_over(&transactions);
         self.gather_from = Instant::now() + 2 * relay::LIMIT;
         let (peers, own) = (self.parts.peers.clone(), self.parts.own.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn_boxed(async move {
             let _ = own.send(LocalEvent::Relayed(relay::relay(peers, transactions).await));
         });
     }

@@ -37,7 +37,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
         }
         let (index, ledger) = (index.clone(), reader.ledger.clone());
         let advance = move || index.advance(&ledger.blocks, executed, &leaving);
-        if let Ok(Err(error)) = crate::spawn::blocking(advance).await {
+        if let Ok(Err(error)) = wmall_tasks::blocking(advance).await {
             tracing::error!(name: "new_transactions_are_not_found_by_account_and_topic_it_is_tried_again", %error, "cannot update the transaction index, so account and topic histories lack new \
                  transactions; retrying");
             tokio::time::sleep(PAUSE).await;

@@ -111,6 +111,6 @@ async fn prepend(
     blocks: impl Iterator<Item = Result<StoredBlock, StateError>> + Send + 'static,
 ) -> Result<(), StateError> {
     let index = index.clone();
-    let prepended = crate::spawn::blocking(move || index.prepend(heights, blocks)).await;
+    let prepended = wmall_tasks::blocking(move || index.prepend(heights, blocks)).await;
     prepended.map_err(|error| StateError(error.to_string()))?
 }

@@ -12,6 +12,7 @@ use wmall_rbft::{
     Batch, Digest, Epoch, MAX_MESSAGE, Message, NewView, Seat, Sequence, ValidatorSet, View,
     ViewChange, Vote, VoteKind,
 };
+use wmall_tasks::SpawnBoxed;
 
 use super::hello::Introduction;
 use super::socket::Socket;
@@ -53,7 +54,7 @@ pub async fn attack(
             key: key.clone(),
             process: [9; 16],
         };
-        attacks.spawn(attack_one(
+        attacks.spawn_boxed(attack_one(
             socket.clone(),
             own,
             *victim,

@@ -22,7 +22,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
         .map(|config| config.raw.listen)
         .collect();
     let genesis = chain.genesis.clone();
-    let attack = tokio::spawn(async move { attack(&genesis, &key, &victims).await.unwrap() });
+    let attack = wmall_tasks::spawn(async move { attack(&genesis, &key, &victims).await.unwrap() });
     for round in 0..5 {
         chain
             .put(round as usize % 3, round * 10..round * 10 + 10)
@@ -63,7 +63,7 @@ async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
         Arc::default(),
     )
     .unwrap();
-    tokio::spawn(peers.clone().serve());
+    wmall_tasks::spawn(peers.clone().serve());
     for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
         // The accepting end may close the connection before its `Hello` arrives.

@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 use wmall_chain_api::Hex;
 use wmall_ledger::split_batch;
 use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::source;
 
 use super::followers::Access;
@@ -120,11 +121,11 @@ impl Peers {
             tokio::select! {
                 stream = connection.accept_uni() => {
                     let Ok(stream) = stream else { return };
-                    tasks.spawn(async move { this.read_messages(stream, (from, share)).await });
+                    tasks.spawn_boxed(async move { this.read_messages(stream, (from, share)).await });
                 }
                 stream = connection.accept_bi() => {
                     let Ok(stream) = stream else { return };
-                    tasks.spawn(async move {
+                    tasks.spawn_boxed(async move {
                         this.answer((&from, address), stream, &turn).await;
                         Ok(())
                     });

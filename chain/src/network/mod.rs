@@ -172,7 +172,7 @@ impl Peers {
                 let link = Arc::new(self.new_link(*key, budget::vote_queue(peers)));
                 let (dialing, socket) = (link.clone(), self.socket.clone());
                 let (at, own, this) = (addresses.clone(), self.own.clone(), self.clone());
-                let task = tokio::spawn(async move {
+                let task = wmall_tasks::spawn(async move {
                     tokio::join!(
                         dialing.run(socket, &at, own),
                         this.watch(&dialing),
@@ -355,7 +355,7 @@ impl Peers {
                 continue;
             };
             let this = self.clone();
-            tokio::spawn(async move {
+            wmall_tasks::spawn(async move {
                 let Ok(connecting) = this.socket.accept(incoming) else {
                     return;
                 };

@@ -10,6 +10,7 @@ use wmall_runtime::control::Control;
 use wmall_runtime::metrics::Metrics;
 use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
+use wmall_tasks::SpawnBoxed;
 
 use super::check::archive_store;
 use super::monitor::monitor;
@@ -54,7 +55,7 @@ pub(crate) async fn run_on(
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
     let (own_key, settings) = (key.clone(), config.clone());
     // Opening may replay many blocks, so it runs on a blocking thread.
-    let opened = crate::spawn::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
+    let opened = wmall_tasks::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
     let Opened {
         parts,
         votes,
@@ -99,9 +100,9 @@ pub(crate) async fn run_on(
         .await?;
     tracing::info!(%name, listen = %address, chain = %chain.0, "validator up");
     supervisor::ready();
-    let serving = tokio::spawn(peers.clone().serve());
+    let serving = wmall_tasks::spawn(peers.clone().serve());
     let mut tasks = tokio::task::JoinSet::new();
-    tasks.spawn(control.serve(answers(executor.clone())));
+    tasks.spawn_boxed(control.serve(answers(executor.clone())));
     let outgrown = outgrown(store.clone(), &name);
     // Without an archive, the closure drops `found`, which lets consensus start.
     let (found, newer_certificates) = oneshot::channel();
@@ -153,10 +154,10 @@ pub(crate) async fn run_on(
         newer_certificates,
     };
     if let Some(index) = &parts.index {
-        tasks.spawn(update_index(index.clone(), reader.clone()));
-        tasks.spawn(refill_index(index.clone(), reader));
+        tasks.spawn_boxed(update_index(index.clone(), reader.clone()));
+        tasks.spawn_boxed(refill_index(index.clone(), reader));
     }
-    tasks.spawn(monitor(api));
+    tasks.spawn_boxed(monitor(api));
     let outcome = tokio::select! {
         outcome = Engine::new(engine, replica).run(events, shutdown.clone()) => outcome,
         refused = outgrown => Err(RunError::OtherRelease(refused)),
@@ -215,10 +216,10 @@ fn start_archive(
     let recovery = Recovery::new((settings.rule, settings.store.clone()), &parts.ledger);
     // A send fails only if the engine has stopped.
     let notify = Arc::new(move |event| drop(own.send(LocalEvent::Archive(event))));
-    tasks.spawn(archive_snapshots(
+    tasks.spawn_boxed(archive_snapshots(
         parts.archive_context(),
         settings.store.clone(),
     ));
-    tasks.spawn(archive(parts.archive_context(), notify, settings));
+    tasks.spawn_boxed(archive(parts.archive_context(), notify, settings));
     Arc::new(recovery)
 }

@@ -70,7 +70,7 @@ pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String
         }
         Ok(check_invariants(&copy).err().map(|broken| broken.0))
     };
-    tokio::task::spawn_blocking(check)
+    wmall_tasks::blocking(check)
         .await
         .map_err(|why| error(ApiCode::Unavailable, why.to_string()))?
 }

@@ -95,7 +95,7 @@ pub(crate) async fn serve(
         room: RequestBudget::new(),
         calls,
     };
-    tokio::spawn(async move { endpoint.shutdown.or(accept(&listener, &endpoint)).await });
+    wmall_tasks::spawn(async move { endpoint.shutdown.or(accept(&listener, &endpoint)).await });
     Ok(())
 }
 
@@ -115,7 +115,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
             }
         };
         let endpoint = endpoint.clone();
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             endpoint.welcome(stream, place).await;
         });
     }
@@ -172,7 +172,8 @@ impl Endpoint {
         let service = tower::service_fn(move |request| own.clone().respond(request));
         let expired = async move { drop(tokio::time::timeout(HTTP, shutdown.requested()).await) };
         // Errors can be ignored: they close the connection, which the client notices.
-        let mut serving = tokio::spawn(serve_with_graceful_shutdown(stream, service, expired));
+        let mut serving =
+            wmall_tasks::spawn(serve_with_graceful_shutdown(stream, service, expired));
         tokio::select! {
             _ = &mut serving => {}
             () = tokio::time::sleep(2 * HTTP) => {}
@@ -335,7 +336,7 @@ impl Connection {
             }
         };
         // The task keeps the connection's slot.
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             if let Ok(upgraded) = hyper::upgrade::on(request).await {
                 self.endpoint
                     .shutdown

@@ -79,7 +79,7 @@ impl Budget {
             building,
             queue: Mutex::new(queue),
         });
-        tokio::spawn(close_when_stalled(Arc::downgrade(&unread)));
+        wmall_tasks::spawn(close_when_stalled(Arc::downgrade(&unread)));
         unread
     }
 }

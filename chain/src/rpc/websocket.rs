@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 use tokio_util::io::{InspectReader, InspectWriter};
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress;
 
 use super::dispatch::{Dispatcher, MAX_REQUEST, failure};
@@ -81,7 +82,7 @@ async fn read(
         let received = receiver.receive(&mut message).await;
         while calls.try_join_next().is_some() {}
         match received {
-            Ok(Incoming::Data(_)) => drop(calls.spawn(respond(
+            Ok(Incoming::Data(_)) => drop(calls.spawn_boxed(respond(
                 message,
                 outgoing.clone(),
                 dispatcher.clone(),

@@ -170,7 +170,7 @@ impl Ledger {
     pub(crate) async fn flush(&self) {
         // A snapshot thread that still reads the state would block the next start.
         let snapshots = self.snapshots.clone();
-        let _ = crate::spawn::blocking(move || snapshots.interrupt()).await;
+        let _ = wmall_tasks::blocking(move || snapshots.interrupt()).await;
         self.state().flush();
         self.blocks.flush();
     }

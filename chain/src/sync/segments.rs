@@ -252,7 +252,7 @@ impl Recovery {
                 syncer.ledger.state().head().sequence.next(),
                 syncer.ledger.clone(),
             );
-            let blocks = crate::spawn::blocking(move || {
+            let blocks = wmall_tasks::blocking(move || {
                 let blocks = next_blocks(&mut reader, proven, from..=wanted, &ledger);
                 (reader, blocks)
             });

@@ -36,7 +36,7 @@ pub async fn run_with_opaque_load(
 ) -> Outcome<()> {
     let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
     let running = run_on(config, disks, Shutdown::new(), inside);
-    let loading = tokio::spawn(async move {
+    let loading = wmall_tasks::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
         load(&parts, under_way.max(ENVELOPES_PER_BATCH), ordered).await
     });

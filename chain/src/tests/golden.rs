@@ -217,6 +217,6 @@ fn the_state_is_the_same_wherever_the_power_fails_around_a_checkpoint() {
 
 #[test]
 #[ignore = "soak: takes minutes"]
-fn the_state_is_the_same_wherever_the_power_fails_from_the_first_start_into_the_second_epoch() {
+fn soak_state_survives_every_power_cut_into_the_second_epoch() {
     cut_power_in(0..=81);
 }

@@ -11,7 +11,7 @@ use std::os::fd::AsFd;
 use rustix::event::{PollFd, PollFlags, poll};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::Command;
+use crate::args::{Command, Lazy};
 use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
 use crate::cmd::loyalty::program::PointsCommand;
 use crate::cmd::nodes::devnet::DevnetCommand;
@@ -30,25 +30,25 @@ impl Watched {
     fn of(command: &Command) -> Self {
         let lives_on = matches!(
             command,
-            Command::MetadataNode(RoleCommand::Run { .. })
-                | Command::Gateway(RoleCommand::Run { .. })
-                | Command::DataNode(RoleCommand::Run { .. })
-                | Command::Validator(ValidatorCommand::Role(RoleCommand::Run { .. }))
-                | Command::Devnet(DevnetCommand::Up { .. } | DevnetCommand::Demo { .. })
+            Command::MetadataNode(Lazy(RoleCommand::Run { .. }))
+                | Command::Gateway(Lazy(RoleCommand::Run { .. }))
+                | Command::DataNode(Lazy(RoleCommand::Run { .. }))
+                | Command::Validator(Lazy(ValidatorCommand::Role(RoleCommand::Run { .. })))
+                | Command::Devnet(Lazy(DevnetCommand::Up { .. } | DevnetCommand::Demo { .. }))
         );
         let changes_folders = matches!(
             command,
-            Command::Points(PointsCommand::Connector(_))
+            Command::Points(Lazy(PointsCommand::Connector(_)))
                 | Command::MetadataNode(_)
                 | Command::Gateway(_)
                 | Command::DataNode(_)
                 | Command::Validator(_)
                 | Command::Devnet(_)
                 | Command::Cluster(_)
-                | Command::Meta(
+                | Command::Meta(Lazy(
                     MetaCommand::Recover(_)
                         | MetaCommand::Snapshot(SnapshotCommand::Restore { .. })
-                )
+                ))
         );
         Self {
             signals: !lives_on,
@@ -90,7 +90,7 @@ fn watch_signals() {
         // If no handler can be installed, the signal still terminates the process, but leaves unfinished
         // files behind.
         if let Ok(mut signal) = signal(kind) {
-            tokio::spawn(async move {
+            wmall_tasks::spawn(async move {
                 signal.recv().await;
                 wmall_runtime::out_file::remove_all();
                 // Terminate by the signal itself, because a shell aborts a loop only if its child did so.

@@ -1,6 +1,6 @@
 //! Generates the codecs of the Python and TypeScript SDKs, and their shared vectors, from the Rust types.
 //!
-//! `make codecs` rewrites the files. With `--check`, as in `make test`, the tool only compares them.
+//! `make codecs` rewrites the files. With `--check`, as in `make check`, the tool only compares them.
 
 mod generate;
 mod sources;

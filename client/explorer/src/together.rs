@@ -39,7 +39,7 @@ impl Models {
             read.ok()
                 .map(|found| Arc::new(BoughtTogether::new(found.result).lists(SHOWN)))
         };
-        let learnt = tokio::task::spawn_blocking(learn).await.ok().flatten();
+        let learnt = wmall_tasks::blocking(learn).await.ok().flatten();
         let model = learnt
             .or(self.get(&merchant).map(|(last, _)| last))
             .unwrap_or_default();
@@ -67,7 +67,7 @@ impl Models {
         {
             let this = self.clone();
             let chain = chain.clone();
-            let task = tokio::spawn(async move {
+            let task = wmall_tasks::spawn(async move {
                 this.learn(&chain, merchant).await;
                 drop(turn);
             });

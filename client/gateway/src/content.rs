@@ -269,7 +269,7 @@ impl Download {
         });
         Either::Right((
             progress.clone(),
-            AbortOnDropHandle::new(tokio::spawn(async move {
+            AbortOnDropHandle::new(wmall_tasks::spawn(async move {
                 if by_leaves
                     && let Some(bytes) =
                         Box::pin(content.leaves(&client, (pool, &file, number), &within)).await

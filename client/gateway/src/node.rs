@@ -110,7 +110,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
             tls: tls()?,
             readiness: report,
         };
-        let heartbeat = AbortOnDropHandle::new(tokio::spawn(heartbeat.run()));
+        let heartbeat = AbortOnDropHandle::new(wmall_tasks::spawn(heartbeat.run()));
         tracing::info!(name = %config.name, listen = %config.listen, "gateway up");
         supervisor::ready();
         let limits = (connections, Duration::from_millis(config.drain_ms));

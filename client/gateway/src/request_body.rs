@@ -185,7 +185,7 @@ impl Reader {
 impl Drop for Reader {
     fn drop(&mut self) {
         if let Some(mut body) = self.body.take().filter(|_| self.is_sending) {
-            tokio::spawn(tokio::time::timeout(DISCARD_TIME, async move {
+            wmall_tasks::spawn(tokio::time::timeout(DISCARD_TIME, async move {
                 while let Some(Ok(_)) = body.next().await {}
             }));
         }

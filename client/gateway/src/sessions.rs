@@ -77,7 +77,7 @@ impl Sessions {
             return self.look_up(id, entry).await;
         };
         if entry.younger_than(KEY_TTL / 2).is_none() && entry.looking_up.try_lock().is_ok() {
-            tokio::spawn(self.look_up(id, entry));
+            wmall_tasks::spawn(self.look_up(id, entry));
         }
         Ok(session)
     }

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use wmall_proto::durability::Promised;
 use wmall_proto::rpc::Ack;
 use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, PoolId, RpcError};
+use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
 use crate::get::Source;
@@ -41,7 +42,7 @@ impl Client {
                 && let Some((number, (chunk, length))) = waiting.next()
             {
                 let (store, read) = (self.inner.clone(), sampled.contains(&number));
-                running.spawn(async move {
+                running.spawn_boxed(async move {
                     store.check_chunk(pool, chunk, length, ack).await?;
                     if read {
                         store.fetch_chunk(pool, chunk, length).await?;

@@ -129,7 +129,7 @@ where
             bytes += size;
             running.push_back((
                 size,
-                AbortOnDropHandle::new(tokio::spawn(job.in_current_span())),
+                AbortOnDropHandle::new(wmall_tasks::spawn(job.in_current_span())),
             ));
         }
         let Some((size, task)) = running.front_mut() else {

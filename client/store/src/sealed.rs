@@ -151,7 +151,7 @@ impl ClientInner {
         if is_due {
             let this = self.clone();
             let name = name.clone();
-            tokio::spawn(async move {
+            wmall_tasks::spawn(async move {
                 this.current_place(&name)
                     .await
                     .inspect_err(|_| this.buckets.forget(&name))

@@ -193,13 +193,13 @@ impl Client {
             }
         }
         let renewal = renews.then(|| renewal.run(endpoint.clone(), |_| {}));
-        let renewal = tokio::spawn(async {
+        let renewal = wmall_tasks::spawn(async {
             if let Some(renewal) = renewal {
                 renewal.await
             }
         });
         let running = Arc::new(Running::new());
-        let looking = tokio::spawn({
+        let looking = wmall_tasks::spawn({
             let running = running.clone();
             async move { running.keep_ticking().await }
         });
@@ -387,7 +387,7 @@ impl ClientInner {
     pub(crate) fn prepare_command(self: &Arc<Self>) {
         if self.map.claim_clock_refresh(MAX_CLOCK_READING_AGE / 2) {
             let this = self.clone();
-            tokio::spawn(async move {
+            wmall_tasks::spawn(async move {
                 let request = MetadataRequest::GetTopology {
                     known: this.map.topology().version,
                 }

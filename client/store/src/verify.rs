@@ -13,6 +13,7 @@ use wmall_proto::chunk::{ChunkView, PieceState, PieceView};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::rpc::{AttestRequest, DataRequest, Query, QueryReply, Response};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, NodeName, PoolId, RpcError, Topology};
+use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
 use crate::get::{Source, Wanted};
@@ -144,7 +145,9 @@ impl Client {
                 && let Some((chunk, length)) = waiting.next()
             {
                 let store = self.inner.clone();
-                running.spawn(async move { store.verify_chunk(pool, chunk, length, deep).await });
+                running.spawn_boxed(
+                    async move { store.verify_chunk(pool, chunk, length, deep).await },
+                );
             }
             let Some(joined) = running.join_next().await else {
                 return Ok(report);

@@ -11,6 +11,7 @@ use wmall_proto::chunk::{MissingPiece, PieceDigest, Shard, UNKNOWN_DIGEST};
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, UploadId};
+use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::progress;
 use wmall_transport::{Target, collect};
@@ -241,7 +242,7 @@ impl Backfiller {
             {
                 let (filler, piece) = (self.clone(), piece.clone());
                 let length = scheme.piece_length(piece.length);
-                running.spawn(progress::inherit(async move {
+                running.spawn_boxed(progress::inherit(async move {
                     (
                         slot,
                         filler
@@ -262,7 +263,7 @@ impl Backfiller {
             }
         }
         let (piece, begun) = (piece.clone(), Instant::now());
-        let making = tokio::task::spawn_blocking(move || make(scheme, &piece, shards));
+        let making = wmall_tasks::blocking(move || make(scheme, &piece, shards));
         let made = making.await.map_err(RpcError::internal)?;
         self.throttle(begun).await;
         made
@@ -319,7 +320,7 @@ async fn vouched(
     header: PieceHeader,
 ) -> Result<Option<SignedReceipt>, RpcError> {
     let store = disk.clone();
-    tokio::task::spawn_blocking(move || store.vouch(header))
+    wmall_tasks::blocking(move || store.vouch(header))
         .await
         .map_err(RpcError::internal)?
 }

@@ -26,6 +26,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_runtime::Shutdown;
+use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
@@ -87,10 +88,11 @@ impl Backfiller {
     pub(crate) async fn run(self, work: watch::Receiver<Vec<DiskId>>, shutdown: Shutdown) {
         let mut running = JoinSet::new();
         for disk in self.disks.iter() {
-            running.spawn(
-                self.clone()
-                    .backfill_loop(disk.clone(), work.clone(), shutdown.clone()),
-            );
+            running.spawn_boxed(self.clone().backfill_loop(
+                disk.clone(),
+                work.clone(),
+                shutdown.clone(),
+            ));
         }
         running.join_all().await;
     }
@@ -409,7 +411,7 @@ impl Backfiller {
                 let places = places(piece.length);
                 under_way += places;
                 let (backfiller, disk) = (self.clone(), disk.clone());
-                running.spawn(async move {
+                running.spawn_boxed(async move {
                     let Some(turn) = backfiller.limiter.next(&backfiller.load, places).await else {
                         return (places, Err((piece, false)));
                     };

@@ -21,6 +21,7 @@ use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{DiskId, PgId, RpcError, Topology};
 use wmall_runtime::Shutdown;
+use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::Members;
 
@@ -101,7 +102,7 @@ impl Ranges {
         let mut running = tokio::task::JoinSet::new();
         for disk in this.disks.iter() {
             let (this, disk, shutdown) = (this.clone(), disk.clone(), shutdown.clone());
-            running.spawn(async move {
+            running.spawn_boxed(async move {
                 // Shutdown may cancel a request in flight.
                 let _ = shutdown.or(this.compare_loop(&disk)).await;
             });
@@ -313,7 +314,7 @@ async fn take(
             live.into_iter().collect(),
         )))
     };
-    tokio::task::spawn_blocking(taking)
+    wmall_tasks::blocking(taking)
         .await
         .map_err(RpcError::internal)?
 }

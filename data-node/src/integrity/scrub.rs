@@ -18,6 +18,7 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::Shutdown;
 use wmall_runtime::clock::now_ms;
+use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 
 use crate::disk::{DiskStore, Look};
@@ -60,7 +61,7 @@ impl Scrubber {
         let mut running = tokio::task::JoinSet::new();
         for disk in this.disks.iter() {
             let (this, disk, shutdown) = (this.clone(), disk.clone(), shutdown.clone());
-            running.spawn(async move { this.scrub(&disk, &shutdown).await });
+            running.spawn_boxed(async move { this.scrub(&disk, &shutdown).await });
         }
         while running.join_next().await.is_some() {}
     }
@@ -126,7 +127,7 @@ impl Scrubber {
         let share = self.pass.div_f64(all as f64).min(LONGEST_PAUSE);
         for key in &keys {
             let (store, key, begun) = (disk.clone(), *key, Instant::now());
-            let looked = tokio::task::spawn_blocking(move || store.look_cold(&key)).await;
+            let looked = wmall_tasks::blocking(move || store.look_cold(&key)).await;
             match looked {
                 Ok(Ok(Look::Bad(at))) => {
                     tracing::error!(

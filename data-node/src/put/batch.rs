@@ -14,6 +14,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{DataRequest, PutOutcome, PutRequest, Response, SlotFailure};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError};
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Body, Endpoint, Holder, Target};
 
@@ -93,7 +94,7 @@ impl PutHandler {
             let (endpoint, reservation) = (self.endpoint.clone(), reservation.clone());
             let relaying =
                 async move { reservation.track(relay(&endpoint, &target, pieces)).await };
-            running.spawn(progress::inherit(relayed.track(relaying)).in_current_span());
+            running.spawn_boxed(progress::inherit(relayed.track(relaying)).in_current_span());
         }
         for (disk, pieces) in plan.local.into_values() {
             let reservation = reservation.clone();
@@ -103,7 +104,7 @@ impl PutHandler {
                 let written = tokio::time::timeout(RELAY_TIMEOUT, write_all(&disk, pieces)).await;
                 written.unwrap_or_else(|_| all_failed(ids, &local_timeout()))
             };
-            running.spawn(
+            running.spawn_boxed(
                 writing
                     .instrument(wmall_traces::step("write and sync"))
                     .in_current_span(),

@@ -93,7 +93,7 @@ impl Service {
             turn(&self.rooms.checks, caller).await?,
             caller.clone(),
         );
-        let is_proven = tokio::task::spawn_blocking(move || {
+        let is_proven = wmall_tasks::blocking(move || {
             let _turn = turn;
             disk.read(&piece, 0, piece.length as usize)
                 .is_ok_and(|bytes| possession(&caller, &bytes) == proof)

@@ -164,7 +164,7 @@ impl Service {
             prove_slice(&to_send(piece.into()), request.offset / LEAF as u32)
                 .ok_or_else(past_the_end)
         };
-        tokio::task::spawn_blocking(proving)
+        wmall_tasks::blocking(proving)
             .await
             .map_err(RpcError::internal)?
             .map(Response::Leaf)
@@ -215,7 +215,7 @@ impl Service {
             return Ok((to_send(bytes), room));
         }
         let store = disk.clone();
-        let reading = tokio::task::spawn_blocking(move || {
+        let reading = wmall_tasks::blocking(move || {
             let read = store
                 .read(&located, at, length)
                 .or_else(|error| match store.locate(&key) {

@@ -279,20 +279,7 @@ async fn fetch(
         wmall_gateway::encode_path(&name)
     );
     say(&format!("   GET {url}"));
-    let get = move || -> Result<blake3::Hash, Box<dyn std::error::Error + Send + Sync>> {
-        let agent = ureq::Agent::config_builder()
-            .proxy(None)
-            .timeout_global(Some(FETCH_TIMEOUT))
-            .build()
-            .new_agent();
-        Ok(blake3::Hasher::new()
-            .update_reader(agent.get(url).call()?.into_body().into_reader())?
-            .finalize())
-    };
-    let hash = tokio::task::spawn_blocking(get)
-        .await
-        .map_err(Into::into)
-        .flatten();
+    let hash = hash_download(&url).await;
     let hash = hash.map_err(|error| {
         DevnetError::Node(format!("cannot fetch {name} from the gateway: {error}"))
     })?;
@@ -303,4 +290,19 @@ async fn fetch(
     }
     say("   identical to the original; the gateway verified every byte against the content ID");
     Ok(())
+}
+
+async fn hash_download(url: &str) -> reqwest::Result<blake3::Hash> {
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([])
+        .timeout(FETCH_TIMEOUT)
+        .build()?;
+    let mut response = client.get(url).send().await?.error_for_status()?;
+
+    let mut hasher = blake3::Hasher::new();
+    while let Some(part) = response.chunk().await? {
+        hasher.update(&part);
+    }
+    Ok(hasher.finalize())
 }

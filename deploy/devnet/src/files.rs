@@ -216,9 +216,8 @@ pub(crate) fn rejoin_config(
         return Ok(());
     };
     let path = layout.config(name, kind);
-    let text = fs::read_to_string(&path).map_err(at(&path))?;
     let mut config: wmall_metadata_node::RawConfig =
-        toml::from_str(&text).map_err(|e| DevnetError::Plan(e.to_string()))?;
+        wmall_runtime::config::load_file(&path).map_err(|e| DevnetError::Plan(e.to_string()))?;
     for member in config.members.iter_mut().filter(|m| m.name == *name) {
         member.id = id;
     }

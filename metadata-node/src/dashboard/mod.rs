@@ -141,15 +141,15 @@ impl Dashboard {
         let DashboardConfig { listen, tls, .. } = &self.config;
         let listener = Bounded::bind(*listen, tls.as_ref(), (CONNECTIONS, LIFE)).await?;
         let (watching, stop) = (self.clone(), shutdown.clone());
-        tokio::spawn(async move { stop.or(watching.watch.run()).await });
+        wmall_tasks::spawn(async move { stop.or(watching.watch.run()).await });
         let (watching, stop) = (self.clone(), shutdown.clone());
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             if let Some(chain) = &watching.chain {
                 stop.or(chain.run()).await;
             }
         });
         let app = pages::router(self.clone()).into_make_service_with_connect_info::<Caller>();
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             // No graceful shutdown: open live-update streams would block it.
             let served = shutdown
                 .or(async { axum::serve(listener, app).await })

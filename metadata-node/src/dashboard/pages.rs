@@ -202,7 +202,7 @@ impl Dashboard {
     /// `status`, because only the leader tracks it.
     async fn read(&self, query: Query, status: &ClusterStatus) -> Result<QueryReply, Refusal> {
         let (state, silent) = (self.state.clone(), silent(status));
-        let answered = tokio::task::spawn_blocking(move || state.query(&query, &silent)).await;
+        let answered = wmall_tasks::blocking(move || state.query(&query, &silent)).await;
         match answered {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(QueryError::Answer(error))) => Err(refused(

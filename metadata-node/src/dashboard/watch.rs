@@ -232,7 +232,7 @@ impl StatusWatch {
                 return None;
             }
             let source = self.source.clone();
-            return tokio::task::spawn_blocking(move || source.compute(Instant::now()))
+            return wmall_tasks::blocking(move || source.compute(Instant::now()))
                 .await
                 .ok()?
                 .ok();

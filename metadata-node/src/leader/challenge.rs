@@ -29,6 +29,7 @@ use wmall_proto::{DiskId, ErrorCode, Incarnation, RpcError};
 use wmall_runtime::metrics::{Metrics, MetricsError};
 use wmall_state::command::Command;
 use wmall_state::{Expected, State};
+use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Target};
 
@@ -169,7 +170,7 @@ impl Challenger {
             let mut running = JoinSet::new();
             for disk in this.disks_to_challenge(&topology) {
                 let (this, room, topology) = (this.clone(), room.clone(), topology.clone());
-                running.spawn(async move {
+                running.spawn_boxed(async move {
                     let _place = room.acquire_owned().await;
                     let task = wmall_traces::task("challenge", Some(&disk.id), None);
                     let outcome = this.challenge(&topology, &disk).instrument(task).await;
@@ -237,7 +238,7 @@ impl Challenger {
 
     async fn challenge(&self, topology: &Topology, disk: &DiskInfo) -> Outcome {
         let (state, id, random) = (self.state.clone(), disk.id, wmall_runtime::random::bytes());
-        let expected = match tokio::task::spawn_blocking(move || state.sample(id, random)).await {
+        let expected = match wmall_tasks::blocking(move || state.sample(id, random)).await {
             Ok(Ok(Some(expected))) => expected,
             Ok(Err(error)) => {
                 tracing::warn!(

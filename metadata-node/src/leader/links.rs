@@ -20,6 +20,8 @@ use crate::types::Raft;
 
 /// Timeout for a node to call the others.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between two attempts to connect to the other members.
+const CONNECT_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct LinkMonitor {
     raft: Raft,
@@ -69,6 +71,20 @@ impl LinkMonitor {
                 status = self.measure(&nodes).await;
             }
             *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        }
+    }
+
+    /// Keeps a connection to every other member, also as a follower, until aborted.
+    ///
+    /// A member whose clock jumps past the certificates' validity rejects new connections. A new
+    /// leader needs an earlier connection to replicate to that member and to report its clock.
+    pub(crate) async fn keep_members_connected(self: Arc<Self>) {
+        loop {
+            let mut others = self.members();
+            others.retain(|member| member.node != self.endpoint.peer().node);
+            join_all(others.iter().map(|member| self.endpoint.preconnect(member))).await;
+
+            tokio::time::sleep(CONNECT_EVERY).await;
         }
     }
 

@@ -133,7 +133,9 @@ impl Mover {
                 running.entry(task.clone()).or_insert_with(|| {
                     (
                         work.clone(),
-                        AbortOnDropHandle::new(tokio::spawn(this.clone().work(task, work, cursor))),
+                        AbortOnDropHandle::new(wmall_tasks::spawn(
+                            this.clone().work(task, work, cursor),
+                        )),
                     )
                 });
             }
@@ -305,7 +307,7 @@ impl Mover {
     async fn scan(&self, task: Task, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
         let state = self.state.clone();
         let now_ms = self.clock.now_ms();
-        let scanning = tokio::task::spawn_blocking(move || match work {
+        let scanning = wmall_tasks::blocking(move || match work {
             Work::Job {
                 request,
                 created_ms,

@@ -90,7 +90,7 @@ impl Proposer {
         replication: Progress,
     ) -> Self {
         let (queue, waiting) = mpsc::channel((COMMANDS.room + COMMANDS.reserve) as usize);
-        tokio::spawn(run(raft, clock, waiting));
+        wmall_tasks::spawn(run(raft, clock, waiting));
         let (commands, bytes) = (Room::new(COMMANDS), Room::new(BYTES));
         let own = Arc::new(Actor {
             role: Role::Metadata,
@@ -292,7 +292,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
             continue;
         }
         let raft = raft.clone();
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             let outcome = raft.client_write(payload).await;
             drop(place);
             let answers = outcome

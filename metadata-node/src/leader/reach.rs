@@ -19,6 +19,7 @@ use wmall_proto::status::NodeState;
 use wmall_proto::topology::NodeInfo;
 use wmall_proto::{Address, ErrorCode, NodeName, RpcError};
 use wmall_state::State;
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::{Endpoint, Target};
 
 use super::Liveness;
@@ -101,7 +102,7 @@ impl Reach {
                 .filter(|node| this.is_up(&node.name))
             {
                 let (this, room, node) = (this.clone(), room.clone(), node.clone());
-                running.spawn(async move {
+                running.spawn_boxed(async move {
                     let _place = room.acquire_owned().await;
                     this.call(&node).await;
                 });

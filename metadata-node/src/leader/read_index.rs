@@ -60,7 +60,7 @@ impl ReadIndex {
     /// Spawns the task that runs read-index rounds and returns a handle to it.
     pub(crate) fn start(raft: Raft, peers: Arc<Peers>) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE);
-        tokio::spawn(run(raft.clone(), peers, waiting));
+        wmall_tasks::spawn(run(raft.clone(), peers, waiting));
         Self { raft, queue }
     }
 
@@ -159,7 +159,7 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
             entries: Vec::new(),
             leader_commit: None,
         };
-        heartbeats.push(tokio::spawn(async move {
+        heartbeats.push(wmall_tasks::spawn(async move {
             (id, remote.append(heartbeat, HEARTBEAT_TIMEOUT).await)
         }));
     }
@@ -179,7 +179,7 @@ async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<Waiting>
     while waiting.recv_many(&mut arrived, QUEUE).await > 0 {
         let readers = std::mem::take(&mut arrived);
         let confirming = within_timeout(confirm_by_heartbeats(raft.clone(), peers.clone()));
-        let round = tokio::spawn(async move {
+        let round = wmall_tasks::spawn(async move {
             let outcome = confirming.await;
             for reader in readers {
                 let _ = reader.send(outcome.clone());

@@ -170,7 +170,7 @@ impl Repairer {
             });
             (topology, snapshot, plan, conditions)
         };
-        let planned = tokio::task::spawn_blocking(planning).await;
+        let planned = wmall_tasks::blocking(planning).await;
         let (topology, snapshot, plan, conditions) = planned.map_err(RpcError::internal)?;
         let before = {
             let mut known = self.known();

@@ -57,7 +57,7 @@ impl Appends {
     fn spawn(&self, request: Request) -> tokio::task::JoinHandle<Appended> {
         let appending = self.remote.clone().append(request, TIMEOUT);
         let acknowledged = self.acknowledged.clone();
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             let response = appending.await;
             *acknowledged.lock().unwrap_or_else(PoisonError::into_inner) =
                 matches!(response, Ok(Success | PartialSuccess(_))).then(Instant::now);

@@ -81,7 +81,7 @@ fn apply_in_batches(
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<u64>> {
         let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
-        let saved = tokio::task::spawn_blocking(move || snapshots.save(&state)).await;
+        let saved = wmall_tasks::blocking(move || snapshots.save(&state)).await;
         let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         let (meta, file) = saved.map_err(|e| failed(ErrorVerb::Write, &e))?;
         Ok(Snapshot {
@@ -124,7 +124,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             .collect::<Vec<_>>();
         // Use a blocking thread, so that a slow disk under the state database stalls only applying.
         let state = self.state.clone();
-        let applied = tokio::task::spawn_blocking(move || apply_in_batches(&state, entries)).await;
+        let applied = wmall_tasks::blocking(move || apply_in_batches(&state, entries)).await;
         let applied = applied.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         self.announce_map();
         applied.map_err(|e| failed(ErrorVerb::Write, &e))
@@ -163,7 +163,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let mut received = snapshot.into_std().await;
         let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
         let folder = snapshots.clone();
-        let installed = tokio::task::spawn_blocking(move || {
+        let installed = wmall_tasks::blocking(move || {
             let path = snapshots.accept(&mut received)?;
             snapshots.restore(&path, &state)
         });
@@ -183,8 +183,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         &mut self,
     ) -> Result<Option<Snapshot<TypeConfig>>, StorageError<u64>> {
         let this = self.clone();
-        let current =
-            tokio::task::spawn_blocking(move || this.snapshots.current(&this.state)).await;
+        let current = wmall_tasks::blocking(move || this.snapshots.current(&this.state)).await;
         let current = current.map_err(|_| failed(ErrorVerb::Read, &worker_thread_died()))?;
         let current = current.map_err(|e| failed(ErrorVerb::Read, &e))?;
         Ok(current.map(|(meta, file)| Snapshot {

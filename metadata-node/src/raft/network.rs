@@ -97,8 +97,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         }
         // A damaged snapshot would stop its receiver. Verifying it last costs nothing while that member is down.
         if request.done {
-            let verifying =
-                tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(index));
+            let verifying = wmall_tasks::blocking(move || snapshots.discard_if_damaged(index));
             let verifying = self
                 .remote
                 .peers

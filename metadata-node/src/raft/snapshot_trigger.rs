@@ -33,7 +33,10 @@ pub(crate) async fn trigger_snapshots(
         if Instant::now() >= verify_at {
             verify_at += DAY;
             let snapshots = snapshots.clone();
-            tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(at.covered));
+            // The check runs in the background.
+            drop(wmall_tasks::blocking(move || {
+                snapshots.discard_if_damaged(at.covered)
+            }));
         }
         let size = snapshots.size(at.covered);
         let is_lost = size.is_none() && at.covered > 0

@@ -139,9 +139,9 @@ impl Service {
             let act = format!("refused: {}, since {}", kind.as_str(), error.reason);
             let proposer = self.proposer.clone();
             // Do not make the caller wait. Without a quorum, the audit entry is lost.
-            tokio::spawn(
-                async move { proposer.propose_act(None, by, Command::Note { act }).await },
-            );
+            wmall_tasks::spawn(async move {
+                proposer.propose_act(None, by, Command::Note { act }).await
+            });
         }
         error
     }
@@ -340,7 +340,7 @@ impl Service {
         self.reads.wait().await?;
         let state = self.state.clone();
         let checking = move || state.check_range(&claim);
-        let checked = tokio::task::spawn_blocking(checking)
+        let checked = wmall_tasks::blocking(checking)
             .await
             .map_err(RpcError::internal)?;
         checked.map(Response::Range).map_err(|e| store_failed(&e))

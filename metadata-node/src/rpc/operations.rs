@@ -266,7 +266,7 @@ impl Service {
         let (repairer, map) = (self.repairer.clone(), topology.clone());
         let drained: BTreeSet<DiskId> = disks.iter().copied().collect();
         let previewing = move || preview_drain(&repairer.snapshot(&map, Instant::now()), &drained);
-        tokio::task::spawn_blocking(previewing)
+        wmall_tasks::blocking(previewing)
             .await
             .map_err(RpcError::internal)
     }
@@ -340,7 +340,7 @@ impl Service {
             }
             preview
         };
-        let preview = tokio::task::spawn_blocking(previewing)
+        let preview = wmall_tasks::blocking(previewing)
             .await
             .map_err(RpcError::internal)?;
         let mut zones: BTreeMap<_, (u64, u64)> = BTreeMap::new();

@@ -108,7 +108,7 @@ impl Service {
             Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) => {
                 let (state, query) = (self.state.clone(), query.clone());
                 let walking = move || state.query(&query, &silent);
-                tokio::task::spawn_blocking(walking)
+                wmall_tasks::blocking(walking)
                     .await
                     .map_err(RpcError::internal)?
             }
@@ -150,7 +150,7 @@ impl Service {
         };
         let walking =
             move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
-        tokio::task::spawn_blocking(walking)
+        wmall_tasks::blocking(walking)
             .await
             .map_err(RpcError::internal)?
     }

@@ -88,14 +88,13 @@ fn load_with<T: DeserializeOwned>(
             why: error.message().to_string(),
         }
     };
-    let mut table: Table = toml::from_str(&text).map_err(parse_error)?;
+    let mut table = parse_table(&text).map_err(parse_error)?;
     let invalid = |why| ConfigError::Invalid {
         path: shown.clone(),
         why,
     };
     let typed = if renamed::update(&mut table).map_err(invalid)? {
-        T::deserialize(Value::Table(table.clone()))
-            .map_err(|error| invalid(error.message().to_string()))
+        from_table(&table).map_err(|error| invalid(error.message().to_string()))
     } else {
         // Parse the text directly, because only then do errors carry a line number.
         toml::from_str::<T>(&text).map_err(parse_error)
@@ -107,16 +106,27 @@ fn load_with<T: DeserializeOwned>(
     for (name, value) in variables {
         overlay(&mut table, &name, &value)?;
     }
-    Value::Table(table)
-        .try_into()
-        .map_err(|error: toml::de::Error| match typed {
-            // If the file alone is invalid too, report that error, which has a line number.
-            Err(error) => error,
-            Ok(_) => ConfigError::Environment {
-                variable: names.join(", "),
-                why: error.message().to_string(),
-            },
-        })
+    from_table(&table).map_err(|error| match typed {
+        // If the file alone is invalid too, report that error, which has a line number.
+        Err(error) => error,
+        Ok(_) => ConfigError::Environment {
+            variable: names.join(", "),
+            why: error.message().to_string(),
+        },
+    })
+}
+
+fn parse_table(text: &str) -> Result<Table, toml::de::Error> {
+    toml::from_str(text)
+}
+
+/// Deserializes a table. Internal and unstable.
+///
+/// It goes through the table's text, because a second deserializer would compile every
+/// configuration type's visitors again.
+#[doc(hidden)]
+pub fn from_table<T: DeserializeOwned>(table: &Table) -> Result<T, toml::de::Error> {
+    toml::from_str(&table.to_string())
 }
 
 /// The source of a setting.
@@ -202,14 +212,28 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
     head: &[&str],
     shown: &[&str],
 ) -> Result<String, ConfigError> {
-    let unwritten = |error: toml::ser::Error| ConfigError::Write(error.to_string());
     let whole = Table::try_from(value).map_err(unwritten)?;
-    let mut table = whole.clone();
     let reads_the_same = |table: &Table| {
-        let read: Option<T> = Value::Table(table.clone()).try_into().ok();
+        let read: Option<T> = from_table(table).ok();
         read.and_then(|value| Table::try_from(&value).ok())
             .is_some_and(|read| read == whole)
     };
+
+    render(&whole, &reads_the_same, head, shown)
+}
+
+fn unwritten(error: toml::ser::Error) -> ConfigError {
+    ConfigError::Write(error.to_string())
+}
+
+/// The part of [`to_text`] that does not depend on the configuration's type.
+fn render(
+    whole: &Table,
+    reads_the_same: &dyn Fn(&Table) -> bool,
+    head: &[&str],
+    shown: &[&str],
+) -> Result<String, ConfigError> {
+    let mut table = whole.clone();
     let mut left_out = Vec::new();
     for key in whole.keys() {
         let Some(value) = table.remove(key) else {
@@ -233,6 +257,7 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
             }
         }
     }
+
     let mut text: String = head.iter().map(|line| format!("# {line}\n")).collect();
     let (sections, values): (Vec<_>, Vec<_>) = whole
         .keys()

@@ -41,9 +41,18 @@ pub enum Fault {
 #[derive(Default)]
 struct FileState {
     volatile: Vec<u8>,
+    /// Ends with the last byte that was ever written. Most of a large file stays zero, and is never
+    /// copied.
     durable: Vec<u8>,
     /// Unsynced writes, oldest first, as offset and data.
     pending: Vec<(usize, Vec<u8>)>,
+}
+
+impl FileState {
+    /// Extends `durable` with zeros before the bytes up to `end` are changed.
+    fn extend_to(&mut self, end: usize) {
+        self.durable.resize(end.max(self.durable.len()), 0);
+    }
 }
 
 #[derive(Default)]
@@ -206,6 +215,7 @@ impl SimDisk {
         let mut world = lock(&self.0);
         if let Some(&index) = world.entries.get(name) {
             let file = &mut world.files[index];
+            file.extend_to(offset + 1);
             file.volatile[offset] ^= 0x10;
             file.durable[offset] ^= 0x10;
         }
@@ -214,7 +224,6 @@ impl SimDisk {
 
 fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
     let mut durable = file.durable.clone();
-    durable.resize(file.volatile.len(), 0);
     let mut sectors = Vec::new();
     for (offset, data) in &file.pending {
         let mut at = 0;
@@ -234,8 +243,11 @@ fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
             durable[offset..offset + data.len()].copy_from_slice(data);
         }
     }
+
+    let mut volatile = vec![0; file.volatile.len()];
+    volatile[..durable.len()].copy_from_slice(&durable);
     FileState {
-        volatile: durable.clone(),
+        volatile,
         durable,
         pending: Vec::new(),
     }
@@ -308,6 +320,7 @@ impl DiskFile for SimFile {
         world.overwrite(self.index, start..start + data.len())?;
         let file = &mut world.files[self.index];
         file.volatile[start..start + data.len()].copy_from_slice(&data);
+        file.extend_to(start + data.len());
         // A failed write may still partly reach the disk.
         file.pending.push((start, data));
         outcome
@@ -333,12 +346,12 @@ impl DiskFile for SimFile {
         let mut world = lock(&self.world);
         let file = &mut world.files[self.index];
         let mut fresh = file.durable.clone();
-        fresh.resize(file.volatile.len(), 0);
         // Dirty pages are not evicted.
         for (at, data) in &file.pending {
             fresh[*at..at + data.len()].copy_from_slice(data);
         }
-        let range = offset as usize..((offset + length) as usize).min(fresh.len());
+        let end = ((offset + length) as usize).min(fresh.len());
+        let range = (offset as usize).min(end)..end;
         file.volatile[range.clone()].copy_from_slice(&fresh[range]);
     }
 
@@ -347,7 +360,6 @@ impl DiskFile for SimFile {
         let failing = world.fault == Some((world.operations + 1, Fault::IoError));
         let outcome = world.operate();
         let file = &mut world.files[self.index];
-        file.durable.resize(file.volatile.len(), 0);
         match outcome {
             Ok(()) => {
                 for (at, data) in file.pending.drain(..) {

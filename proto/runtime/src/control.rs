@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
+use wmall_tasks::SpawnBoxed;
 
 const SOCKET: &str = "control";
 /// Maximum number of commands handled concurrently.
@@ -113,7 +114,7 @@ impl Control {
             };
             while answering.try_join_next().is_some() {}
             let answer = answer.clone();
-            answering.spawn(async move {
+            answering.spawn_boxed(async move {
                 let (read, mut write) = stream.into_split();
                 let mut line = String::new();
                 let mut lines = BufReader::new(read.take(MAX_COMMAND_BYTES));

@@ -80,9 +80,7 @@ pub fn offer<T: Serialize + DeserializeOwned>(
         return;
     };
     let take = move |table: Table| {
-        let value: T = Value::Table(table)
-            .try_into()
-            .map_err(|e: toml::de::Error| e.message().to_string())?;
+        let value: T = crate::config::from_table(&table).map_err(|e| e.message().to_string())?;
         take(&value)?;
         Table::try_from(&value).map_err(|error| error.to_string())
     };

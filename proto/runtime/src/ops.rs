@@ -180,17 +180,28 @@ async fn serve(
     .await?;
     // Fail at startup if the token file is missing, since every later request would be rejected.
     config.token.as_ref().map(std::fs::metadata).transpose()?;
-    let token = Arc::new(config.token);
+
+    spawn_server(listener, config.token, telemetry, shutdown);
+    Ok(())
+}
+
+/// Not `async`, so that the HTTP server is compiled once here, instead of in each node's crate.
+fn spawn_server(
+    listener: Bounded,
+    token: Option<PathBuf>,
+    telemetry: Arc<Telemetry>,
+    shutdown: Shutdown,
+) {
     let app = axum::Router::new()
         .route("/healthz", get(healthz))
         .route("/metrics", get(metrics_text))
         .route("/version", get(version))
-        .layer(middleware::from_fn_with_state(token, admit))
+        .layer(middleware::from_fn_with_state(Arc::new(token), admit))
         // These probes need no token: supervisors call them, and they reveal nothing sensitive.
         .route("/livez", get(|| async { "live\n" }))
         .route("/readyz", get(readyz))
         .with_state(telemetry);
-    tokio::spawn(async move {
+    wmall_tasks::spawn(async move {
         let stop = async move { shutdown.requested().await };
         if let Err(error) = axum::serve(listener, app)
             .with_graceful_shutdown(stop)
@@ -199,7 +210,6 @@ async fn serve(
             tracing::warn!(%error, "the operations endpoint stopped");
         }
     });
-    Ok(())
 }
 
 /// Rejects requests that lack the configured token. All requests pass if no token is configured.

@@ -17,7 +17,7 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
     load: impl Fn() -> Result<T, ConfigError> + Send + 'static,
 ) -> std::io::Result<()> {
     let mut hangups = signal(SignalKind::hangup())?;
-    tokio::spawn(async move {
+    wmall_tasks::spawn(async move {
         let table = |config: &T| Table::try_from(config).unwrap_or_default();
         let mut taken = flat(&table(&running));
         while hangups.recv().await.is_some() {

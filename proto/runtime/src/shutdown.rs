@@ -52,7 +52,7 @@ impl Shutdown {
             signal(SignalKind::interrupt())?,
         );
         let token = self.clone();
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             tokio::select! {
                 _ = term.recv() => {}
                 _ = interrupt.recv() => {}

@@ -6,7 +6,7 @@ use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use crate::request::RequestTag;
-use crate::{TARGET, export};
+use crate::{TARGET, sampling};
 
 /// The trace context that is sent with a call: the request id and the id of the calling span. The span id is
 /// zero if the trace is not sampled.
@@ -81,7 +81,7 @@ impl Carried {
 
 /// Returns the span's OpenTelemetry context if its trace is sampled.
 fn sampled(span: &Span) -> Option<SpanContext> {
-    if !export::is_collected() || span.metadata().is_none_or(|of| of.target() != TARGET) {
+    if !sampling::is_collected() || span.metadata().is_none_or(|of| of.target() != TARGET) {
         return None;
     }
     let context = span.context();

@@ -24,28 +24,44 @@ pub(crate) static PROCESS: OnceLock<Resource> = OnceLock::new();
 
 /// A blocking HTTP client, used only on the exporter's own thread.
 #[derive(Debug)]
-struct Http(ureq::Agent);
+struct Http;
 
 #[async_trait]
 impl HttpClient for Http {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let answer = self.0.run(request.map(|body| body.to_vec()))?;
-        let (head, mut body) = answer.into_parts();
-        Ok(Response::from_parts(head, Bytes::from(body.read_to_vec()?)))
+        // The last export of a process follows the shutdown of its runtime.
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let response = runtime.block_on(send(request));
+
+        // A name lookup that has timed out must not block the next export.
+        runtime.shutdown_background();
+        response
     }
+}
+
+async fn send(request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+    // Connect to the collector directly, ignoring any proxy in the environment.
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .tls_certs_only([])
+        .timeout(TIMEOUT)
+        .build()?;
+    let response = client.execute(request.try_into()?).await?;
+
+    // A failed export is never retried, so only the status matters.
+    Ok(Response::builder()
+        .status(response.status())
+        .body(Bytes::new())?)
 }
 
 /// Builds an exporter for the collector at `address` (`http://HOST:PORT`), or for the one in the environment
 /// if `address` is `None`.
 pub(crate) fn collector(address: Option<&str>) -> Result<SpanExporter, ExporterBuildError> {
-    let config = ureq::Agent::config_builder()
-        .timeout_global(Some(TIMEOUT))
-        .http_status_as_error(false);
-    // Connect to the collector directly, ignoring any proxy in the environment.
-    let http = Http(config.proxy(None).build().new_agent());
     let mut builder = SpanExporter::builder()
         .with_http()
-        .with_http_client(http)
+        .with_http_client(Http)
         .with_retry_policy(RetryPolicy::disabled());
     if let Some(address) = address {
         builder = builder.with_endpoint(format!("{}{PATH}", address.trim_end_matches('/')));

@@ -1,23 +1,21 @@
-//! Sets up the export of spans to a collector, and decides which traces are sampled.
+//! Sets up the export of spans to a collector.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{LazyLock, OnceLock};
+use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use opentelemetry::KeyValue;
-use opentelemetry::trace::{SpanKind, TraceId, TracerProvider};
+use opentelemetry::trace::TracerProvider;
 use opentelemetry_otlp::SpanExporter;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::{
-    Config, Sampler, SamplingDecision, SdkTracerProvider, ShouldSample,
-};
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use tracing::Subscriber;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
 
 use crate::collector::{ForwardingExporter, PROCESS, collector, send_to};
-use crate::request::RequestTag;
+use crate::sampling::{COLLECTED, SHARE};
 use crate::{TARGET, TracesConfig};
 
 /// Environment variables that specify the collector. They override the settings.
@@ -25,8 +23,6 @@ const ENDPOINTS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
     "OTEL_EXPORTER_OTLP_ENDPOINT",
 ];
-/// Environment variable that selects the sampler.
-const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
 /// If this variable is `true`, the tracing layer is not installed, and no collector can be set later.
 const DISABLED: &str = "OTEL_SDK_DISABLED";
 /// The value `none` turns traces off, like [`DISABLED`].
@@ -37,38 +33,9 @@ const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
-/// The sampler selected in the environment, if any. It overrides `share` in the settings.
-static NAMED_SAMPLER: LazyLock<Option<Box<dyn ShouldSample>>> =
-    LazyLock::new(|| is_set(SAMPLER).then(|| Config::default().sampler));
 /// The collector in the settings at start-up. The environment overrides this value, but not one that is set
 /// later.
 static FIRST_COLLECTOR: OnceLock<String> = OnceLock::new();
-static COLLECTED: AtomicBool = AtomicBool::new(false);
-/// The sampling fraction, stored as the bits of an `f64`.
-static SHARE: AtomicU64 = AtomicU64::new(0);
-
-/// Decides whether a request that starts in this process is sampled. This happens before the first span is
-/// created, so unsampled requests create no trace spans.
-pub(crate) fn is_sampled_request(name: &str, request: RequestTag) -> bool {
-    if !is_collected() {
-        return false;
-    }
-    let by_share = Sampler::TraceIdRatioBased(f64::from_bits(SHARE.load(Ordering::Relaxed)));
-    let sampler = NAMED_SAMPLER.as_deref().unwrap_or(&by_share);
-    let drawn = sampler.should_sample(
-        None,
-        TraceId::from_bytes(request.0),
-        name,
-        &SpanKind::Internal,
-        &[],
-        &[],
-    );
-    drawn.decision == SamplingDecision::RecordAndSample
-}
-
-fn is_set(name: &str) -> bool {
-    std::env::var_os(name).is_some_and(|value| !value.is_empty())
-}
 
 fn has_value(name: &str, expected: &str) -> bool {
     std::env::var(name).is_ok_and(|value| value.trim().eq_ignore_ascii_case(expected))
@@ -92,11 +59,6 @@ fn needs_tls(url: &str) -> bool {
 /// Returns whether the environment specifies a usable collector.
 fn is_set_by_environment() -> bool {
     endpoint().is_some_and(|(_, url)| !needs_tls(&url))
-}
-
-/// Returns whether this process currently exports spans.
-pub(crate) fn is_collected() -> bool {
-    COLLECTED.load(Ordering::Relaxed)
 }
 
 /// Builds the layer that exports this process's spans, with `name` as the service instance id. The collector

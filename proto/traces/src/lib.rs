@@ -14,11 +14,14 @@
 #![warn(missing_docs)]
 
 mod carried;
+#[cfg(feature = "export")]
 mod collector;
 mod config;
+#[cfg(feature = "export")]
 mod export;
 mod frame;
 mod request;
+mod sampling;
 mod task;
 
 use std::fmt::Display;
@@ -27,6 +30,7 @@ use tracing::Span;
 
 pub use carried::Carried;
 pub use config::TracesConfig;
+#[cfg(feature = "export")]
 pub use export::{collect, finish, layer};
 pub use frame::{Frame, stacks};
 pub use request::RequestTag;
@@ -51,7 +55,7 @@ pub fn begin(name: &str) -> Span {
 /// Generates a request id, and creates the root span of its trace if the request is sampled.
 fn start_request(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Option<Span>) {
     let id = RequestTag::new();
-    let span = export::is_sampled_request(name, id).then(traced);
+    let span = sampling::is_sampled_request(name, id).then(traced);
     (
         span.as_ref().and_then(carried::trace_of).unwrap_or(id),
         span,
@@ -59,7 +63,7 @@ fn start_request(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Opti
 }
 
 fn is_in_trace() -> bool {
-    export::is_collected() && carried::trace_of(&Span::current()).is_some()
+    sampling::is_collected() && carried::trace_of(&Span::current()).is_some()
 }
 
 /// Starts a background task such as `backfill`, optionally for a disk or a placement group. Log lines within
@@ -101,7 +105,7 @@ pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span
     let id = carried.request();
     let request = tracing::error_span!(target: REQUESTS, "call", call = name, %peer, request = %id);
     id.mark(&request);
-    if !(carried.is_traced() && export::is_collected()) {
+    if !(carried.is_traced() && sampling::is_collected()) {
         return (request, Span::none());
     }
     let span = tracing::debug_span!(

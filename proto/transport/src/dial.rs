@@ -160,7 +160,7 @@ impl Resolver {
         let (tell, answer) = watch::channel(None);
         known.running = Some(answer.clone());
         let (this, name) = (self.clone(), name.clone());
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             let found = match tokio::net::lookup_host((name.as_str(), 0)).await {
                 Ok(found) => Ok(found
                     .map(|address| address.ip().to_canonical())

@@ -83,7 +83,7 @@ impl JoinServer {
                 continue;
             };
             let handler = handler.clone();
-            tokio::spawn(async move {
+            wmall_tasks::spawn(async move {
                 let from = incoming.remote_address();
                 match tokio::time::timeout(CONNECTION_TIMEOUT, answer(incoming, &*handler)).await {
                     Ok(Ok(())) => {}

@@ -109,6 +109,13 @@ impl Endpoint {
             .unwrap_or_default()
     }
 
+    /// Dials a target unless it is connected. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn preconnect(&self, target: &Target) {
+        // The next call to the target reports a failure.
+        let _ = self.pool.get(target).await;
+    }
+
     /// Calls up to [`MAX_PROBED`] nodes in parallel, and returns the path to each that responds.
     pub async fn probe(&self, nodes: Vec<(Role, NodeName, Address)>) -> Vec<Option<Path>> {
         let mut probes = JoinSet::new();

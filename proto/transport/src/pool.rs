@@ -126,7 +126,7 @@ impl Pool {
         *surveyed.get_or_insert_with(|| {
             let this = self.clone();
             let target = target.clone();
-            tokio::spawn(async move { this.get(&target).await });
+            wmall_tasks::spawn(async move { this.get(&target).await });
             tokio::time::Instant::now()
         })
     }
@@ -211,7 +211,7 @@ impl Pool {
         }
         // Dial in a separate task, so that it continues for later callers if this one times out.
         let (this, target) = (self.clone(), target.clone());
-        let dialling = tokio::spawn(async move {
+        let dialling = wmall_tasks::spawn(async move {
             let dialled = this.fill(&mut slot, &target, generation).await;
             let mut reached = this.reached();
             let last = reached.entry(target).or_default();

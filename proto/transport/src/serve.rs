@@ -19,6 +19,7 @@ use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{CallKind, Request};
 use wmall_proto::{ErrorCode, RpcError, codec};
+use wmall_tasks::SpawnBoxed;
 use wmall_traces::{Carried, Frame};
 
 use crate::body::Body;
@@ -115,7 +116,7 @@ impl Endpoint {
                 holders: self.holders.clone(),
                 handler: handler.clone(),
             };
-            tokio::spawn(async move {
+            wmall_tasks::spawn(async move {
                 let from = source(incoming.remote_address().ip());
                 let place = match unvalidated {
                     Some(place) => Ok(place),
@@ -232,9 +233,9 @@ impl<H: Handler> Serving<H> {
                         Ok(place) => {
                             let caller = Caller { peer: peer.clone(), client: client.clone(), _place: place };
                             let handler = self.handler.clone();
-                            calls.spawn(serve_call_in_time(replier, receive, caller, handler));
+                            calls.spawn_boxed(serve_call_in_time(replier, receive, caller, handler));
                         }
-                        Err(busy) => drop(calls.spawn(refuse_call(replier, receive, busy))),
+                        Err(busy) => drop(calls.spawn_boxed(refuse_call(replier, receive, busy))),
                     }
                 }
                 Some(_) = calls.join_next() => {}

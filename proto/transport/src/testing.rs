@@ -104,7 +104,7 @@ impl Handler for FixedResponder {
 pub(crate) fn serve<H: Handler>(identity: &Identity, handler: Arc<H>) -> MetadataAddress {
     let endpoint = Endpoint::server(loopback(), identity).unwrap();
     let address = endpoint.address().unwrap().into();
-    tokio::spawn(async move { endpoint.serve(handler).await });
+    wmall_tasks::spawn(async move { endpoint.serve(handler).await });
     MetadataAddress {
         name: identity.peer().node.clone(),
         address,

@@ -1,8 +1,4 @@
-//! See `frames_and_answers` in `tests/src/fuzz.rs`.
+//! See `frames_and_answers` in `tests/fuzz/src/lib.rs`.
 #![no_main]
-#![allow(dead_code)]
 
-#[path = "../../src/fuzz.rs"]
-mod fuzz;
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::frames_and_answers(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::frames_and_answers(bytes));

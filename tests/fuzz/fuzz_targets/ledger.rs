@@ -1,8 +1,4 @@
-//! See `ledger` in `tests/src/fuzz.rs`.
+//! See `ledger` in `tests/fuzz/src/lib.rs`.
 #![no_main]
-#![allow(dead_code)]
 
-#[path = "../../src/fuzz.rs"]
-mod fuzz;
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::ledger(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::ledger(bytes));

@@ -1,8 +1,4 @@
-//! See `proofs_and_blocks` in `tests/src/fuzz.rs`.
+//! See `proofs_and_blocks` in `tests/fuzz/src/lib.rs`.
 #![no_main]
-#![allow(dead_code)]
 
-#[path = "../../src/fuzz.rs"]
-mod fuzz;
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::proofs_and_blocks(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::proofs_and_blocks(bytes));

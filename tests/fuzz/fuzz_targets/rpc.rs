@@ -1,8 +1,4 @@
-//! See `calls` in `tests/src/fuzz.rs`.
+//! See `calls` in `tests/fuzz/src/lib.rs`.
 #![no_main]
-#![allow(dead_code)]
 
-#[path = "../../src/fuzz.rs"]
-mod fuzz;
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::calls(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::calls(bytes));

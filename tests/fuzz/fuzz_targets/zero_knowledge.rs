@@ -1,8 +1,4 @@
-//! See `zero_knowledge` in `tests/src/fuzz.rs`.
+//! See `zero_knowledge` in `tests/fuzz/src/lib.rs`.
 #![no_main]
-#![allow(dead_code)]
 
-#[path = "../../src/fuzz.rs"]
-mod fuzz;
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::zero_knowledge(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::zero_knowledge(bytes));

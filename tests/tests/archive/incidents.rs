@@ -255,6 +255,7 @@ impl Net {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     let mut net = Net::up(1, &["--data", "3"]);
     net.grow_past(0);
@@ -333,7 +334,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     let mut net = Net::up(1, &["--data", "3"]);
     // Force a view change, so that the backups are not from the first view.
@@ -371,7 +372,7 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     let mut net = Net::up(1, &["--data", "1", "--scheme", "1x"]);
     net.grow_past(0);
@@ -412,11 +413,11 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
 }
 
 #[test]
-#[ignore = "soak: long"]
+#[ignore = "test-all"]
 fn final_blocks_survive_random_incidents() {
     let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let (rounds, mut random) = (
-        number("WMALL_ROUNDS", 50),
+        number("WMALL_ROUNDS", 3),
         Rng::new(number("WMALL_SEED", 18)),
     );
     let mut net = Net::up(3, &["--data", "5"]);

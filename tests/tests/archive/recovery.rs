@@ -6,7 +6,6 @@ use super::*;
 /// More epochs than consensus keeps validator sets for.
 const EPOCHS: u64 = 12;
 const LONE: &str = "validator-4";
-const FAULTY: &str = env!("CARGO_BIN_EXE_byzantine_node");
 
 /// Advances the chain through `EPOCHS` epochs by council decisions.
 fn pass_epochs(cluster: &Cluster) {
@@ -42,11 +41,7 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
         cluster.leader(),
     );
     cluster.devnet("stop", &writer, &[]);
-    let mut ending = Beside::faulty(
-        FAULTY,
-        &cluster.node_config(&writer),
-        &["abort-at", "ChunkPut"],
-    );
+    let mut ending = Beside::faulty(&cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
     wait_for(cluster, &writer, |v| {
         v["state"] == "active" && v["connected"] == 4
     });
@@ -102,7 +97,7 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
 }
 
 #[test]
-#[ignore = "soak: takes a minute or more"]
+#[ignore = "test-all"]
 fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     let cluster = up("1000", SNAPSHOT);
     let id = GenesisFiles::new(&cluster.folder().join("genesis"))
@@ -178,8 +173,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     for (points, reached) in ways {
         wipe(&cluster);
         for point in points {
-            let mut ending =
-                Beside::faulty(FAULTY, &cluster.node_config(LONE), &["abort-at", point]);
+            let mut ending = Beside::faulty(&cluster.node_config(LONE), &["abort-at", point]);
             ending.code();
             assert!(
                 ending.log().contains(&format!("aborted at {point}")),
@@ -222,7 +216,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
             &format!("{short}:read"),
         ]);
     }
-    let _liar = Beside::faulty(FAULTY, &cluster.node_config("validator-1"), &["lies"]);
+    let _liar = Beside::faulty(&cluster.node_config("validator-1"), &["lies"]);
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_until("the lie is reported", LONG, || {

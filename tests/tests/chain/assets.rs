@@ -53,7 +53,7 @@ impl User {
         }
     }
 
-    pub(super) fn id(&self) -> wmall_ledger::AccountId {
+    pub(crate) fn id(&self) -> wmall_ledger::AccountId {
         self.address.parse().unwrap()
     }
 
@@ -111,6 +111,7 @@ pub(crate) fn assert_says(text: &str, part: &str) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn an_asset_is_created_issued_held_and_burnt() {
     let cluster = &up();
     let [shop, alice, bob] = ["shop", "alice", "bob"].map(|name| User::new(cluster, name));
@@ -249,6 +250,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_reference_pays_once_despite_races_and_timeouts() {
     let cluster = &up();
     let (payer, payee) = (User::operator(cluster), User::new(cluster, "payee"));
@@ -320,6 +322,7 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
     let cluster = &up();
     let [operator, shop, guest] = [

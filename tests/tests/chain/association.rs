@@ -29,7 +29,7 @@ fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
 }
 
 #[test]
-#[ignore = "test-all: a longer incident"]
+#[ignore = "test-all"]
 fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivocates() {
     let cluster = &up_in_production(&["4", "--equity"]);
     let (operator, load) = (User::operator(cluster), Load::begin(cluster, 2));
@@ -121,11 +121,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
 
     cluster.devnet("stop", "validator-2", &[]);
     let config = cluster.node_config("validator-2");
-    let _offender = Beside::faulty(
-        env!("CARGO_BIN_EXE_byzantine_node"),
-        &config,
-        &["equivocates"],
-    );
+    let _offender = Beside::faulty(&config, &["equivocates"]);
     cluster.wait_answer(
         &["gov", "show"],
         "the four honest winners that run have the seats",

@@ -106,6 +106,7 @@ fn stored(cluster: &Cluster, object: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_channels_archive_is_sealed_and_follows_its_members() {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
@@ -252,6 +253,7 @@ fn cluster_ip(cluster: &Cluster) -> std::net::IpAddr {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     let cluster = super::points::up_in_production(&["1", "--channels", "1"]);
     let (main, side) = (On(&cluster, cluster.config()), On::channel(&cluster));

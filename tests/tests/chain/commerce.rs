@@ -216,6 +216,7 @@ fn check_exports(scene: &Scene) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     let scene = &Scene::new();
     let Scene {
@@ -448,6 +449,7 @@ fn check_full_bucket(scene: &Scene) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let scene = &Scene::new();
     let Scene {

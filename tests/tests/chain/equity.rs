@@ -7,7 +7,7 @@ use super::points::{up_in_production, words};
 use super::*;
 
 #[test]
-#[ignore = "test-all: waits for three periods of rewards"]
+#[ignore = "test-all"]
 fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     let cluster = &up_in_production(&["2", "--equity"]);
     let [tea, noodle, gateway, operator] = ["merchant-1", "merchant-2", "gateway", "operator"]

@@ -139,10 +139,7 @@ impl Both {
     }
 
     fn until(&self, what: &str, mut holds: impl FnMut(&Value) -> bool) {
-        wait_until(what, LONG, || {
-            std::thread::sleep(Duration::from_millis(500));
-            holds(&self.status())
-        });
+        wait_until(what, LONG, || holds(&self.status()));
     }
 
     fn until_state(&self, sent: &Value, state: &str) {

@@ -291,6 +291,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "test-all"]
 async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
     let cluster = &up_with_merchants(&["2", "--explorer"]);
     let scene = &scene(cluster).await;

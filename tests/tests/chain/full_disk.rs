@@ -56,7 +56,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
 /// With a nearly full disk, a validator rejects its own users' transactions but keeps voting, so nobody else
 /// is affected. With a full disk it exits, leaving the space reserved for votes intact.
 #[test]
-#[ignore = "soak: needs root"]
+#[ignore = "test-all: needs root"]
 fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     if !is_root() {
         return;

@@ -9,6 +9,7 @@ fn balance(cluster: &Cluster, account: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn payments_are_made_once_and_reported_truthfully() {
     let cluster = up();
     let key = cluster

@@ -11,6 +11,7 @@ use super::points::words;
 use super::*;
 
 #[test]
+#[ignore = "test-all"]
 fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account() {
     let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat());
     let [alice, new, bob] = ["alice", "new", "bob"].map(|name| User::new(&cluster, name));
@@ -98,6 +99,7 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
 }
 
 #[test]
+#[ignore = "test-all"]
 fn first_mistakes_point_to_the_next_step() {
     let directory = tempfile::tempdir().unwrap();
     let keystore = directory.path().join("wallet.pem");

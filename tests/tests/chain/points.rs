@@ -37,6 +37,11 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     let shows = |command: &str| cluster.json(&words(command));
 
     fails(&shop, "points create CAKE", "allowance");
+    sends(
+        &User::operator(cluster),
+        &format!("chain allowance grant {}", shop.address),
+    );
+    fails(&shop, "points create CAKE", "not a member");
     enact(
         cluster,
         &words(&format!(
@@ -197,6 +202,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     let cluster = &up_in_production(&["1", "--settlement-period", "20s"]);
     let [shop, arbiter] = ["merchant-1", "arbiter"].map(|name| User::of_devnet(cluster, name));

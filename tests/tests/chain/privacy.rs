@@ -86,6 +86,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
     let cluster = Cluster::up_with(
         &[
@@ -165,6 +166,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     const CANARY: u64 = 123_456_789;
     let cluster = Cluster::up_with(

@@ -4,6 +4,7 @@ use super::assets::{User, decide};
 use super::*;
 
 #[test]
+#[ignore = "test-all"]
 fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     let options = ["--protocol", "1", "--segment-blocks", "20"];
     let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());

@@ -5,6 +5,7 @@ use super::points::{up_in_production, words};
 use super::*;
 
 #[test]
+#[ignore = "test-all"]
 fn rotated_and_recovered_keys_keep_the_account_working() {
     let cluster = &up_in_production(&["1"]);
     let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));

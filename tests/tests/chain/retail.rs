@@ -366,7 +366,7 @@ async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64>
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real: needs the Online Retail data"]
-async fn a_real_shop_is_replayed_and_its_statements_match() {
+async fn real_shop_is_replayed_and_its_statements_match() {
     let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
         return;
     };

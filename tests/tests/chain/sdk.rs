@@ -24,16 +24,8 @@ impl<'a> Installed<'a> {
             directory: tempfile::tempdir().unwrap(),
         };
         std::os::unix::fs::symlink(source, this.directory.path().join("source")).unwrap();
-        // Packing writes to the package's directory, so concurrent tests each pack a copy.
         this.shell(
-            r#"cp "$REPOSITORY"/tests/sdk/*.* .
-               pip wheel -q --no-deps --no-build-isolation source/client/python
-               pip install -q --no-deps --target python wmall-*.whl
-               tar -C source/client --exclude node_modules --exclude dist -c js | tar -x
-               ln -s "$REPOSITORY/client/js/node_modules" js/
-               npm pack --silent ./js
-               echo '{"type": "module"}' >package.json
-               npm install --silent --prefer-offline --no-audit --no-fund ./wmall-*.tgz"#,
+            r#"cp "$REPOSITORY"/tests/sdk/*.* .; "$REPOSITORY"/tests/sdk/install.sh source"#,
         );
         this
     }

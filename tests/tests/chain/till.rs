@@ -7,7 +7,7 @@ use aws_lc_rs::hmac;
 use serde_json::json;
 
 use super::assets::{User, assert_says};
-use super::points::{up_in_production, up_with_merchants, words};
+use super::points::{up_in_production, words};
 use super::*;
 
 pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
@@ -44,6 +44,7 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
 }
 
 #[test]
+#[ignore = "test-all"]
 fn an_import_counts_once_despite_kills() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
@@ -94,11 +95,11 @@ fn an_import_counts_once_despite_kills() {
 
 #[test]
 #[ignore = "real: needs the Online Retail invoices"]
-fn a_real_year_of_invoices_is_imported_despite_kills() {
+fn real_year_of_invoices_is_imported_despite_kills() {
     let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else {
         return;
     };
-    let cluster = &up_with_merchants(&["1", "--explorer"]);
+    let cluster = &up_in_production(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
     let (totals, points) = import_despite_kills(
@@ -122,18 +123,22 @@ fn a_real_year_of_invoices_is_imported_despite_kills() {
         [&page["supply"]["amount"], &page["customer_debts"]["amount"]],
         ["8306446", "13207"]
     );
-    let printed = super::sdk::Installed::new(cluster).shell(
-        r#"python -c 'import os, wmall
-chain = wmall.Client(os.environ["WMALL_VALIDATORS"].split(","), os.environ["WMALL_CHAIN"])
+    let access = format!(
+        "export WMALL_TOKEN=$(cat {}) WMALL_CA={}\n",
+        cluster.path("net/parties/merchant-1/rpc.token"),
+        cluster.path("net/rpc/rpc.pem")
+    );
+    let script = r#"python -c 'import os, wmall
+chain = wmall.Client(os.environ["WMALL_VALIDATORS"].split(","), os.environ["WMALL_CHAIN"], token=os.environ["WMALL_TOKEN"], ca_file=os.environ["WMALL_CA"])
 shop = wmall.Key.load(os.environ["WMALL_KEY"])
 card = chain.card("TEA", "17850", shop.member_secret())
 print(chain.asset("TEA").supply, chain.table_entry("points.programs", shop.address)["debt"], card["balance"])'
-node --input-type module -e 'import { Client, Key } from "wmall";
-const chain = new Client(process.env.WMALL_VALIDATORS.split(","), process.env.WMALL_CHAIN);
+NODE_EXTRA_CA_CERTS=$WMALL_CA node --input-type module -e 'import { Client, Key } from "wmall";
+const chain = new Client(process.env.WMALL_VALIDATORS.split(","), process.env.WMALL_CHAIN, { token: process.env.WMALL_TOKEN });
 const shop = await Key.load(process.env.WMALL_KEY);
 const [{ supply }, { debt }] = [await chain.asset("TEA"), await chain.tableEntry("points.programs", shop.address)];
-console.log(`${supply} ${debt} ${(await chain.card("TEA", "17850", shop.memberSecret())).balance}`);'"#,
-    );
+console.log(`${supply} ${debt} ${(await chain.card("TEA", "17850", shop.memberSecret())).balance}`);'"#;
+    let printed = super::sdk::Installed::new(cluster).shell(&(access + script));
     assert_eq!(printed, "8306446 13207 5277\n".repeat(2));
 }
 
@@ -219,6 +224,7 @@ impl Connector {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
@@ -310,6 +316,7 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_shops_system_and_the_ledger_stay_in_step() {
     let cluster = &up_in_production(&["2"]);
     let shop = User::of_devnet(cluster, "merchant-1");

@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "test-all"]
 fn delete_is_limited_and_can_be_undone() {
     let cluster = cluster();
     let source = cluster.path("source");
@@ -42,6 +43,7 @@ fn delete_is_limited_and_can_be_undone() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn retention_locks_no_half_written_file() {
     let cluster = cluster();
     let source = cluster.path("source");
@@ -69,6 +71,7 @@ fn retention_locks_no_half_written_file() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_growing_file_is_charged_once_and_its_versions_can_be_purged() {
     let cluster = cluster();
     let source = cluster.path("source");
@@ -106,6 +109,7 @@ fn a_growing_file_is_charged_once_and_its_versions_can_be_purged() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn no_command_overwrites_or_removes_a_key() {
     let cluster = cluster();
     let home = cluster.path("home");

@@ -150,7 +150,7 @@ async fn run_object_store(
 
 #[test]
 #[ignore = "test-all: needs aws-cli, boto3, rclone, restic, curl and aria2"]
-fn real_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
+fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
     let (cluster, s3) = up(&["--metadata", "1", "--data", "4"]);
     let content = bytes(1, 21 * MIB);
     std::fs::create_dir_all(Path::new(&cluster.path("in")).join("sub dir")).unwrap();

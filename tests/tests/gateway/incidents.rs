@@ -29,6 +29,7 @@ fn wait_for_finding(cluster: &Cluster, code: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
     let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     let content = bytes(1, 8 * MIB);
@@ -84,6 +85,7 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
     let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     let beats = || {
@@ -240,6 +242,7 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_full_cluster_gives_507() {
     let (_cluster, s3) = up(&[
         "--metadata",

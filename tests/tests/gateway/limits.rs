@@ -9,6 +9,7 @@ use wmall_tests::{bytes, wait_until};
 use super::{LONG, MIB, small_cluster};
 
 #[test]
+#[ignore = "test-all"]
 fn a_bad_upload_leaves_no_object() {
     let (_cluster, s3) = small_cluster();
     let other_sha256 = sha256(b"other");
@@ -102,6 +103,7 @@ fn a_bad_upload_leaves_no_object() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     const BUDGET: u64 = 128 << 20;
     let (cluster, s3) = small_cluster();
@@ -148,6 +150,7 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
     let (cluster, s3) = small_cluster();
     let settings =

@@ -31,6 +31,7 @@ fn fails_as(config: &str, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let (owner, content) = (cluster.config(), marked(1, 9 * MIB));
@@ -108,6 +109,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let (other, file) = (
@@ -155,6 +157,7 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     let (cluster, s3) = small_cluster();
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
@@ -302,6 +305,7 @@ fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &
 }
 
 #[test]
+#[ignore = "test-all"]
 fn no_command_loses_the_keys_of_a_recreated_bucket() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let bob = cluster.user("client", "bob", &["orders:admin"]);

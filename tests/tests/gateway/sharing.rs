@@ -5,6 +5,7 @@ use wmall_tests::{bytes, wait_until};
 use super::{LONG, MIB, small_cluster, up};
 
 #[test]
+#[ignore = "test-all"]
 fn a_right_covers_only_its_prefix_and_its_permissions() {
     let (cluster, admin) = small_cluster();
     let cid = admin
@@ -70,6 +71,7 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
     let (cluster, admin) = up(&["--metadata", "1", "--data", "4"]);
     cluster.run(&[

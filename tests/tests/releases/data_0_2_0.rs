@@ -121,6 +121,7 @@ pub(super) fn read_and_extend(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "test-all"]
 fn cluster_is_read_upgraded_extended_and_restored() {
     let Restored { cluster, .. } = &Restored::start("v0_2_0");
     read_and_extend_the_store(cluster);

@@ -90,7 +90,7 @@ fn read_and_answer_the_message(cluster: &Cluster) {
     let letter = &message(&shop, "ls")[0];
     assert_eq!(letter["text"], "有蓝色的吗?");
     assert_eq!(letter["is_verified"], true);
-    assert_eq!(message(&shop, "followers"), json!([buyer.address]));
+    assert_eq!(message(&shop, "followers"), json!([buyer.id()]));
 
     message(&shop, &format!("send --to {} Yes", buyer.address));
     assert_eq!(message(&buyer, "ls")[0]["text"], "Yes");

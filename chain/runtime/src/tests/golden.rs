@@ -85,7 +85,7 @@ fn golden_chains_replay_to_the_same_checkpoints() {
 /// Regenerates the golden chain. A version that needs this can no longer follow any existing chain.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
-fn make_the_golden_chain() {
+fn manual_make_the_golden_chain() {
     let genesis = genesis(FeeRule {
         asset: POINTS,
         base: 1,
@@ -233,7 +233,7 @@ fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
 /// evidence.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
-fn make_the_golden_chain_of_acts() {
+fn manual_make_the_golden_chain_of_acts() {
     let genesis = genesis(FeeRule {
         asset: POINTS,
         base: 1,
@@ -309,7 +309,7 @@ fn make_the_golden_chain_of_acts() {
 /// Regenerates the chain that is upgraded to protocol 2, and then uses each of its actions.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
-fn make_the_golden_chain_of_protocol_2() {
+fn manual_make_the_golden_chain_of_protocol_2() {
     use crate::issuers::Act as Issuer;
     let genesis = genesis(FeeRule {
         asset: POINTS,

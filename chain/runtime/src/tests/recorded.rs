@@ -323,7 +323,7 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
 /// Repeatedly adds the start of a chain that has the most new cases per new byte.
 #[test]
 #[ignore = "manual: `make record-chains` runs it"]
-fn select_recordings() {
+fn manual_select_recordings() {
     let protocol = std::env::var("WMALL_PROTOCOL").unwrap().parse().unwrap();
     assert!(
         RELEASED.iter().all(|(released, _)| *released != protocol),

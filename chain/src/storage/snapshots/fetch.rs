@@ -42,7 +42,7 @@ pub(crate) struct NextFile {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
-    crate::spawn::blocking(work)
+    wmall_tasks::blocking(work)
         .await
         .map_err(|e| e.to_string())?
 }

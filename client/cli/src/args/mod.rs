@@ -2,6 +2,7 @@
 
 mod examples;
 mod groups;
+mod lazy;
 pub(crate) mod suggest;
 
 use std::path::PathBuf;
@@ -67,6 +68,8 @@ use crate::cmd::web::{ExplorerCommand, WalletCommand};
 use crate::exit::Failure;
 use crate::format::Format;
 
+pub(crate) use self::lazy::Lazy;
+
 const VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     " (",
@@ -77,6 +80,16 @@ const GLOBAL: &str = "Global options";
 
 /// Parses this process's command line. Exits the process if it is invalid or asks for help.
 pub(crate) fn parse() -> Args {
+    parse_valid().unwrap_or_else(parse_with_help)
+}
+
+/// Parses a valid command line without defining the other commands and the help.
+fn parse_valid() -> Option<Args> {
+    let command = with_hyphen_values(lazy::only_named_groups(Args::command));
+    Args::from_arg_matches(&command.try_get_matches().ok()?).ok()
+}
+
+fn parse_with_help() -> Args {
     let wants_all = std::env::args_os().any(|word| word == "--help" || word == "help");
     let mut command = if wants_all {
         command()
@@ -223,10 +236,10 @@ pub(crate) enum Command {
     Undelete(UndeleteArgs),
     /// Show a file's chunks and redundancy.
     #[command(subcommand)]
-    File(FileCommand),
+    File(Lazy<FileCommand>),
     /// Show where a chunk's pieces are stored.
     #[command(subcommand)]
-    Chunk(ChunkCommand),
+    Chunk(Lazy<ChunkCommand>),
     /// Check that a file is stored intact.
     ///
     /// Verifies the file's manifest, asks each disk for a signed confirmation of its pieces, and reads every
@@ -259,7 +272,7 @@ pub(crate) enum Command {
     },
     /// Inspect the configuration of a client, node or validator.
     #[command(subcommand)]
-    Config(ConfigCommand),
+    Config(Lazy<ConfigCommand>),
     /// Show how full the cluster is, and plan its growth.
     ///
     /// Reports the completeness ratio, which is the space needed at full redundancy divided by the usable
@@ -277,148 +290,148 @@ pub(crate) enum Command {
     Events(EventsArgs),
     /// List, drain and configure nodes, and manage join tokens.
     #[command(subcommand)]
-    Node(NodeCommand),
+    Node(Lazy<NodeCommand>),
     /// List, drain, replace and remove the disks of data nodes.
     #[command(subcommand)]
-    Disk(DiskCommand),
+    Disk(Lazy<DiskCommand>),
     /// Stage, preview and apply changes to disk weights and zones.
     #[command(subcommand)]
-    Layout(LayoutCommand),
+    Layout(Lazy<LayoutCommand>),
     /// Inspect placement groups.
     #[command(subcommand)]
-    Pg(PgCommand),
+    Pg(Lazy<PgCommand>),
     /// List and control drain and disk replacement jobs.
     #[command(subcommand)]
-    Job(JobCommand),
+    Job(Lazy<JobCommand>),
     /// Check and finalize a rolling upgrade.
     #[command(subcommand)]
-    Upgrade(UpgradeCommand),
+    Upgrade(Lazy<UpgradeCommand>),
     /// Copy a first-release (format 1) cluster into this cluster.
     ///
     /// If the migration is interrupted, run the same command again to resume it.
     Migrate(MigrateArgs),
     /// Collect diagnostics for support.
     #[command(subcommand)]
-    Support(SupportCommand),
+    Support(Lazy<SupportCommand>),
     /// Manage pools, which set the redundancy of stored data.
     #[command(subcommand)]
-    Pool(PoolCommand),
+    Pool(Lazy<PoolCommand>),
     /// Manage buckets, the namespaces that contain objects.
     #[command(subcommand)]
-    Bucket(BucketCommand),
+    Bucket(Lazy<BucketCommand>),
     /// Encrypt a bucket on the client, and manage its readers.
     #[command(subcommand)]
-    Seal(SealCommand),
+    Seal(Lazy<SealCommand>),
     /// Manage users and their bucket permissions.
     #[command(subcommand)]
-    User(UserCommand),
+    User(Lazy<UserCommand>),
     /// Show the audit log of administrative actions.
     ///
     /// The entries form a hash chain, and each one is verified against the previous one.
     Audit(AuditArgs),
     /// Manage the metadata nodes: membership, backup and recovery.
     #[command(subcommand)]
-    Meta(MetaCommand),
+    Meta(Lazy<MetaCommand>),
     /// Set up a new cluster, and issue certificates offline.
     #[command(subcommand)]
-    Cluster(ClusterCommand),
+    Cluster(Lazy<ClusterCommand>),
     /// Initialise, check and run a metadata node.
     #[command(subcommand)]
-    MetadataNode(RoleCommand<MetadataJoinArgs>),
+    MetadataNode(Lazy<RoleCommand<MetadataJoinArgs>>),
     /// Initialise, check and run a data node.
     #[command(subcommand)]
-    DataNode(RoleCommand<DataJoinArgs>),
+    DataNode(Lazy<RoleCommand<DataJoinArgs>>),
     /// Initialise, check and run an S3 and HTTP gateway.
     #[command(subcommand)]
-    Gateway(RoleCommand<GatewayJoinArgs>),
+    Gateway(Lazy<RoleCommand<GatewayJoinArgs>>),
     /// Manage the access keys of S3 clients.
     #[command(subcommand)]
-    Key(KeyCommand),
+    Key(Lazy<KeyCommand>),
     /// Print a presigned URL for an object.
     ///
     /// Signs with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, for the gateway in AWS_ENDPOINT_URL.
     Share(ShareArgs),
     /// Work with accounts, transactions, blocks and governance.
     #[command(subcommand)]
-    Chain(ChainCommand),
+    Chain(Lazy<ChainCommand>),
     /// Create, issue and list the assets of the chain.
     #[command(subcommand)]
-    Asset(AssetCommand),
+    Asset(Lazy<AssetCommand>),
     /// Admit merchants and other members, and manage their staff.
     #[command(subcommand)]
-    Member(MemberCommand),
+    Member(Lazy<MemberCommand>),
     /// Award, redeem and import a merchant's loyalty points.
     #[command(subcommand)]
-    Points(PointsCommand),
+    Points(Lazy<PointsCommand>),
     /// Mint and withdraw POINT, and show its backing.
     #[command(subcommand)]
-    Reserve(ReserveCommand),
+    Reserve(Lazy<ReserveCommand>),
     /// Post rates, and sell, buy or convert points.
     #[command(subcommand)]
-    Exchange(ExchangeCommand),
+    Exchange(Lazy<ExchangeCommand>),
     /// Manage a merchant's deposit and statements.
     #[command(subcommand)]
-    Settlement(SettlementCommand),
+    Settlement(Lazy<SettlementCommand>),
     /// Show WMALL and its income, and claim dividends and rewards.
     #[command(subcommand)]
-    Equity(EquityCommand),
+    Equity(Lazy<EquityCommand>),
     /// Trade WMALL and points for POINT.
     #[command(subcommand)]
-    Market(MarketCommand),
+    Market(Lazy<MarketCommand>),
     /// Elect the validators, and vote on proposals.
     #[command(subcommand)]
-    Gov(GovCommand),
+    Gov(Lazy<GovCommand>),
     /// Run a shop in the mall, and search for products.
     #[command(subcommand)]
-    Mall(MallCommand),
+    Mall(Lazy<MallCommand>),
     /// Place, ship, return and rate orders of the mall.
     #[command(subcommand)]
-    Order(OrderCommand),
+    Order(Lazy<OrderCommand>),
     /// Bid WMALL for banners and search keywords.
     #[command(subcommand)]
-    Ads(AdsCommand),
+    Ads(Lazy<AdsCommand>),
     /// Invite customers, earn WMALL, and read monthly statements.
     #[command(subcommand)]
-    Growth(GrowthCommand),
+    Growth(Lazy<GrowthCommand>),
     /// Send and read messages that are encrypted end to end.
     #[command(subcommand)]
-    Message(MessageCommand),
+    Message(Lazy<MessageCommand>),
     /// Export tables, analyse a shop, and trade reports.
     #[command(subcommand)]
-    Data(DataCommand),
+    Data(Lazy<DataCommand>),
     /// Create, join and leave chains that only their members can read.
     #[command(subcommand)]
-    Channel(ChannelCommand),
+    Channel(Lazy<ChannelCommand>),
     /// Move an asset between two chains.
     #[command(subcommand)]
-    Bridge(BridgeCommand),
+    Bridge(Lazy<BridgeCommand>),
     /// Write, test, deploy and call contracts and voting scripts.
     #[command(subcommand)]
-    Contract(ContractCommand),
+    Contract(Lazy<ContractCommand>),
     /// Move WMALL to an EVM chain and back, and exchange POINT for a stablecoin.
     #[command(subcommand)]
-    Evm(EvmCommand),
+    Evm(Lazy<EvmCommand>),
     /// Share encrypted records, with a commitment on the chain.
     #[command(subcommand)]
-    Private(PrivateCommand),
+    Private(Lazy<PrivateCommand>),
     /// Certify attributes, and pay or vote under a pseudonym.
     #[command(subcommand)]
-    Credential(CredentialCommand),
+    Credential(Lazy<CredentialCommand>),
     /// Pay amounts that the validators cannot see.
     #[command(subcommand)]
-    Hidden(HiddenCommand),
+    Hidden(Lazy<HiddenCommand>),
     /// Serve the chain's explorer, and sign in to one.
     #[command(subcommand)]
-    Explorer(ExplorerCommand),
+    Explorer(Lazy<ExplorerCommand>),
     /// Open a wallet or a merchant's console in a browser.
     #[command(subcommand)]
-    Wallet(WalletCommand),
+    Wallet(Lazy<WalletCommand>),
     /// Initialise, check and run a validator.
     #[command(subcommand)]
-    Validator(ValidatorCommand),
+    Validator(Lazy<ValidatorCommand>),
     /// Run a local development cluster on this machine.
     #[command(subcommand)]
-    Devnet(DevnetCommand),
+    Devnet(Lazy<DevnetCommand>),
     /// Print the completion script for a shell.
     Completions {
         /// Shell to generate the script for.
@@ -490,7 +503,7 @@ mod tests {
         };
         assert_eq!(put.file, PathBuf::from("-file"));
         // An optional value must not consume a word that looks like an option.
-        let Ok(Command::Node(NodeCommand::Drain { args, .. })) =
+        let Ok(Command::Node(Lazy(NodeCommand::Drain { args, .. }))) =
             parsed(&["wmall", "node", "drain", "data-1", "--wait", "--yes"])
         else {
             panic!("drain");

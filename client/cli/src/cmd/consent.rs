@@ -37,7 +37,7 @@ pub(crate) async fn given(
     // Report a rejection before prompting the user.
     store.dry_run(operation.clone()).await?;
     let what = what.to_string();
-    tokio::task::spawn_blocking(move || ask(&what))
+    wmall_tasks::blocking(move || ask(&what))
         .await
         .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
 }
@@ -54,7 +54,7 @@ pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Fa
         return Err(Failure::refused(why).hint(hint));
     }
     let what = what.to_string();
-    let asked = tokio::task::spawn_blocking(move || ask(&what)).await;
+    let asked = wmall_tasks::blocking(move || ask(&what)).await;
     asked
         .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
         .map(|_| ())

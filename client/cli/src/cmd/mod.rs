@@ -21,9 +21,11 @@ mod render;
 mod schemas;
 pub(crate) mod web;
 
+use std::pin::Pin;
+
 use tracing::{Instrument, Span};
 
-use crate::args::{Args, Command};
+use crate::args::{Args, Command, Lazy};
 use crate::exit::Failure;
 use chain::commands;
 use cluster::support::{self, SupportCommand};
@@ -56,7 +58,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             | Command::DataNode(_)
             | Command::Validator(_)
             | Command::Gateway(_)
-    ) || matches!(&command, Command::Evm(command) if command.is_daemon());
+    ) || matches!(&command, Command::Evm(Lazy(command)) if command.is_daemon());
     let mut span = Span::none();
     if !is_role {
         let quiet_logs = wmall_runtime::logging::LogConfig {
@@ -74,92 +76,173 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     dispatch(&context, command).instrument(span).await
 }
 
-async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
+type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
+
+/// Creates a command's future in a stack frame of its own. Without optimisation, one frame for the
+/// futures of all commands takes megabytes, which each poll touches.
+fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> Running<'a> {
+    Box::pin(async move { command().await })
+}
+
+fn dispatch(context: &Context, command: Command) -> Running<'_> {
     match command {
-        Command::Put(args) => transfer::put(context, args).await,
-        Command::Get(args) => transfer::get(context, args).await,
-        Command::Verify(args) => verify::verify(context, &args.source, args.deep).await,
-        Command::Ls(args) => list::ls(context, args).await,
-        Command::Rm(args) => remove::rm(context, args).await,
-        Command::Sync(args) => tree::sync::sync(context, args).await,
-        Command::Mirror(args) => Box::pin(objects::mirror::run(context, args)).await,
-        Command::Undelete(args) => remove::undelete(context, args).await,
-        Command::Pool(command) => buckets::pool(context, command).await,
-        Command::Bucket(command) => buckets::bucket(context, command).await,
-        Command::Seal(command) => objects::seal::run(context, command).await,
-        Command::File(command) => inspect::file(context, command).await,
-        Command::Chunk(command) => inspect::chunk(context, command).await,
-        Command::Status => status::status(context).await,
-        Command::Top => top::run(context).await,
-        Command::Config(ConfigCommand::Show { origin }) => show_config::show(context, origin),
-        Command::Dashboard { .. } => identity::dashboard(context).await,
-        Command::Health { command, mailbox } => health::run(context, command, mailbox.url).await,
-        Command::Doctor(args) => doctor::run(context, &args.dir, args.node.as_deref()).await,
-        Command::Events(args) => events::events(context, &args).await,
-        Command::Capacity { command } => capacity::capacity(context, command).await,
-        Command::Node(command) => topology::node(context, command).await,
-        Command::Disk(command) => topology::disk(context, command).await,
-        Command::Layout(command) => layout::run(context, command).await,
-        Command::Pg(command) => topology::pg(context, command).await,
-        Command::Job(command) => job::run(context, command).await,
-        Command::Support(SupportCommand::Bundle { file }) => support::bundle(context, &file).await,
-        Command::Migrate(args) => migrate::run(context, &args).await,
-        Command::Upgrade(command) => upgrade::run(context, command).await,
-        Command::User(command) => identity::user(context, command).await,
-        Command::Audit(args) => audit::audit(context, &args).await,
-        Command::Proof(args) => proof::make(context, args.cid, args.chunk).await,
-        Command::VerifyProof(args) => proof::check(&args.proof, args.cid, args.data.as_deref()),
-        Command::Meta(command) => meta::run(context, command).await,
-        Command::Cluster(command) => cluster_init::cluster(command),
-        Command::MetadataNode(command) => role::metadata_node(context, command).await,
-        Command::DataNode(command) => role::data_node(context, command).await,
-        Command::Gateway(command) => nodes::gateway::gateway(context, command).await,
-        Command::Key(command) => cluster::keys::key(context, command).await,
-        Command::Share(args) => cluster::keys::share(&args),
-        Command::Chain(command) => commands::run(context, command).await,
-        Command::Asset(command) => chain::asset::run(context, &context.chain()?, command).await,
-        Command::Member(command) => loyalty::member::run(context, &context.chain()?, command).await,
-        Command::Points(command) => loyalty::program::run(context, command).await,
-        Command::Reserve(command) => {
-            loyalty::reserve::run(context, &context.chain()?, command).await
+        Command::Put(args) => boxed(async move || transfer::put(context, args).await),
+        Command::Get(args) => boxed(async move || transfer::get(context, args).await),
+        Command::Verify(args) => {
+            boxed(async move || verify::verify(context, &args.source, args.deep).await)
         }
-        Command::Exchange(command) => {
-            loyalty::exchange::run(context, &context.chain()?, command).await
+        Command::Ls(args) => boxed(async move || list::ls(context, args).await),
+        Command::Rm(args) => boxed(async move || remove::rm(context, args).await),
+        Command::Sync(args) => boxed(async move || tree::sync::sync(context, args).await),
+        Command::Mirror(args) => boxed(async move || objects::mirror::run(context, args).await),
+        Command::Undelete(args) => boxed(async move || remove::undelete(context, args).await),
+        Command::Pool(Lazy(command)) => boxed(async move || buckets::pool(context, command).await),
+        Command::Bucket(Lazy(command)) => {
+            boxed(async move || buckets::bucket(context, command).await)
         }
-        Command::Settlement(command) => loyalty::settlement::run(context, command).await,
-        Command::Equity(command) => equity::shares::run(context, &context.chain()?, command).await,
-        Command::Market(command) => equity::market::run(context, &context.chain()?, command).await,
-        Command::Gov(command) => equity::gov::run(context, &context.chain()?, command).await,
-        Command::Mall(command) => mall::shop::run(context, command).await,
-        Command::Order(command) => mall::order::run(context, &context.chain()?, command).await,
-        Command::Ads(command) => mall::ads::run(context, &context.chain()?, command).await,
-        Command::Growth(command) => equity::growth::run(context, command).await,
-        Command::Message(command) => {
-            Box::pin(mall::message::run(context, &context.chain()?, command)).await
+        Command::Seal(Lazy(command)) => {
+            boxed(async move || objects::seal::run(context, command).await)
         }
-        Command::Data(command) => {
-            Box::pin(mall::data::run(context, &context.chain()?, command)).await
+        Command::File(Lazy(command)) => boxed(async move || inspect::file(context, command).await),
+        Command::Chunk(Lazy(command)) => {
+            boxed(async move || inspect::chunk(context, command).await)
         }
-        Command::Channel(command) => privacy::channel::run(context, command).await,
-        Command::Bridge(command) => privacy::bridge::run(context, &context.chain()?, command).await,
-        Command::Contract(command) => Box::pin(extensions::contract::run(context, command)).await,
-        Command::Evm(command) => Box::pin(extensions::evm::run(context, command)).await,
-        Command::Private(command) => privacy::private::run(context, command).await,
-        Command::Credential(command) => {
-            privacy::credential::run(context, &context.chain()?, command).await
+        Command::Status => boxed(async move || status::status(context).await),
+        Command::Top => boxed(async move || top::run(context).await),
+        Command::Config(Lazy(ConfigCommand::Show { origin })) => {
+            boxed(async move || show_config::show(context, origin))
         }
-        Command::Hidden(command) => privacy::hidden::run(context, &context.chain()?, command).await,
-        Command::Explorer(command) => web::explorer(context, command).await,
-        Command::Wallet(command) => web::wallet(context, command).await,
-        Command::Validator(command) => validator::validator(context, command).await,
-        Command::Devnet(command) => devnet::run(context, command).await,
-        Command::Completions { shell } => manual::completions(shell),
+        Command::Dashboard { .. } => boxed(async move || identity::dashboard(context).await),
+        Command::Health { command, mailbox } => {
+            boxed(async move || health::run(context, command, mailbox.url).await)
+        }
+        Command::Doctor(args) => {
+            boxed(async move || doctor::run(context, &args.dir, args.node.as_deref()).await)
+        }
+        Command::Events(args) => boxed(async move || events::events(context, &args).await),
+        Command::Capacity { command } => {
+            boxed(async move || capacity::capacity(context, command).await)
+        }
+        Command::Node(Lazy(command)) => boxed(async move || topology::node(context, command).await),
+        Command::Disk(Lazy(command)) => boxed(async move || topology::disk(context, command).await),
+        Command::Layout(Lazy(command)) => boxed(async move || layout::run(context, command).await),
+        Command::Pg(Lazy(command)) => boxed(async move || topology::pg(context, command).await),
+        Command::Job(Lazy(command)) => boxed(async move || job::run(context, command).await),
+        Command::Support(Lazy(SupportCommand::Bundle { file })) => {
+            boxed(async move || support::bundle(context, &file).await)
+        }
+        Command::Migrate(args) => boxed(async move || migrate::run(context, &args).await),
+        Command::Upgrade(Lazy(command)) => {
+            boxed(async move || upgrade::run(context, command).await)
+        }
+        Command::User(Lazy(command)) => boxed(async move || identity::user(context, command).await),
+        Command::Audit(args) => boxed(async move || audit::audit(context, &args).await),
+        Command::Proof(args) => {
+            boxed(async move || proof::make(context, args.cid, args.chunk).await)
+        }
+        Command::VerifyProof(args) => {
+            boxed(async move || proof::check(&args.proof, args.cid, args.data.as_deref()))
+        }
+        Command::Meta(Lazy(command)) => boxed(async move || meta::run(context, command).await),
+        Command::Cluster(Lazy(command)) => boxed(async move || cluster_init::cluster(command)),
+        Command::MetadataNode(Lazy(command)) => {
+            boxed(async move || role::metadata_node(context, command).await)
+        }
+        Command::DataNode(Lazy(command)) => {
+            boxed(async move || role::data_node(context, command).await)
+        }
+        Command::Gateway(Lazy(command)) => {
+            boxed(async move || nodes::gateway::gateway(context, command).await)
+        }
+        Command::Key(Lazy(command)) => {
+            boxed(async move || cluster::keys::key(context, command).await)
+        }
+        Command::Share(args) => boxed(async move || cluster::keys::share(&args)),
+        Command::Chain(Lazy(command)) => boxed(async move || commands::run(context, command).await),
+        Command::Asset(Lazy(command)) => {
+            boxed(async move || chain::asset::run(context, &context.chain()?, command).await)
+        }
+        Command::Member(Lazy(command)) => {
+            boxed(async move || loyalty::member::run(context, &context.chain()?, command).await)
+        }
+        Command::Points(Lazy(command)) => {
+            boxed(async move || loyalty::program::run(context, command).await)
+        }
+        Command::Reserve(Lazy(command)) => {
+            boxed(async move || loyalty::reserve::run(context, &context.chain()?, command).await)
+        }
+        Command::Exchange(Lazy(command)) => {
+            boxed(async move || loyalty::exchange::run(context, &context.chain()?, command).await)
+        }
+        Command::Settlement(Lazy(command)) => {
+            boxed(async move || loyalty::settlement::run(context, command).await)
+        }
+        Command::Equity(Lazy(command)) => {
+            boxed(async move || equity::shares::run(context, &context.chain()?, command).await)
+        }
+        Command::Market(Lazy(command)) => {
+            boxed(async move || equity::market::run(context, &context.chain()?, command).await)
+        }
+        Command::Gov(Lazy(command)) => {
+            boxed(async move || equity::gov::run(context, &context.chain()?, command).await)
+        }
+        Command::Mall(Lazy(command)) => {
+            boxed(async move || mall::shop::run(context, command).await)
+        }
+        Command::Order(Lazy(command)) => {
+            boxed(async move || mall::order::run(context, &context.chain()?, command).await)
+        }
+        Command::Ads(Lazy(command)) => {
+            boxed(async move || mall::ads::run(context, &context.chain()?, command).await)
+        }
+        Command::Growth(Lazy(command)) => {
+            boxed(async move || equity::growth::run(context, command).await)
+        }
+        Command::Message(Lazy(command)) => {
+            boxed(async move || mall::message::run(context, &context.chain()?, command).await)
+        }
+        Command::Data(Lazy(command)) => {
+            boxed(async move || mall::data::run(context, &context.chain()?, command).await)
+        }
+        Command::Channel(Lazy(command)) => {
+            boxed(async move || privacy::channel::run(context, command).await)
+        }
+        Command::Bridge(Lazy(command)) => {
+            boxed(async move || privacy::bridge::run(context, &context.chain()?, command).await)
+        }
+        Command::Contract(Lazy(command)) => {
+            boxed(async move || extensions::contract::run(context, command).await)
+        }
+        Command::Evm(Lazy(command)) => {
+            boxed(async move || extensions::evm::run(context, command).await)
+        }
+        Command::Private(Lazy(command)) => {
+            boxed(async move || privacy::private::run(context, command).await)
+        }
+        Command::Credential(Lazy(command)) => {
+            boxed(async move || privacy::credential::run(context, &context.chain()?, command).await)
+        }
+        Command::Hidden(Lazy(command)) => {
+            boxed(async move || privacy::hidden::run(context, &context.chain()?, command).await)
+        }
+        Command::Explorer(Lazy(command)) => {
+            boxed(async move || web::explorer(context, command).await)
+        }
+        Command::Wallet(Lazy(command)) => boxed(async move || web::wallet(context, command).await),
+        Command::Validator(Lazy(command)) => {
+            boxed(async move || validator::validator(context, command).await)
+        }
+        Command::Devnet(Lazy(command)) => boxed(async move || devnet::run(context, command).await),
+        Command::Completions { shell } => boxed(async move || manual::completions(shell)),
         Command::Man {
             dir,
             markdown: true,
-        } => reference::write(&dir),
-        Command::Man { dir, .. } => manual::pages(&dir)
-            .inspect(|()| context.confirm(format!("wrote the manual pages to {}", dir.display()))),
-        Command::Schemas => crate::output::line(&schemas::text()),
+        } => boxed(async move || reference::write(&dir)),
+        Command::Man { dir, .. } => boxed(async move || {
+            manual::pages(&dir).inspect(|()| {
+                context.confirm(format!("wrote the manual pages to {}", dir.display()))
+            })
+        }),
+        Command::Schemas => boxed(async move || crate::output::line(&schemas::text())),
     }
 }

@@ -103,7 +103,7 @@ impl Relay {
         let place = CALLS
             .try_acquire()
             .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
-        let call = tokio::spawn(async move {
+        let call = wmall_tasks::spawn(async move {
             let _place = place;
             let result =
                 tokio::time::timeout(TIMEOUT, connection.request::<Value, _>(&method, params))

@@ -422,7 +422,7 @@ impl Actions {
             let site = site.clone();
             let key = key.clone();
             action.state.send_replace(State::Running(0));
-            tokio::spawn(IS_CHINESE.scope(is_chinese(), async move {
+            wmall_tasks::spawn(IS_CHINESE.scope(is_chinese(), async move {
                 let outcome = Box::pin(action.run(plan, &site, key)).await;
                 let outcome = outcome.unwrap_or_else(|error| State::Failed(error, None));
                 action.state.send_replace(outcome.clone());

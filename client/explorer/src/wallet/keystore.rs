@@ -209,7 +209,7 @@ impl Keystore {
             return Ok(home());
         }
         let wanted = action.clone();
-        let (opened, exists) = tokio::task::spawn_blocking(move || {
+        let (opened, exists) = wmall_tasks::blocking(move || {
             let file = file.lock().unwrap_or_else(PoisonError::into_inner);
             (form.map(|form| open(&file, &wanted, &form)), file.exists())
         })

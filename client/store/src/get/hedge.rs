@@ -272,7 +272,7 @@ impl ClientInner {
             self.grants.cached(wanted.origin),
             DataRequest::CheckPiece(check),
         );
-        tokio::spawn(async move {
+        wmall_tasks::spawn(async move {
             let _ = endpoint.call(&target, &check, SLOT_TIMEOUT).await;
         });
     }

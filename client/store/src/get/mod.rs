@@ -539,7 +539,9 @@ impl Download {
             };
             self.running.push_back((
                 cut.within,
-                AbortOnDropHandle::new(tokio::spawn(self.fetching.track(fetch).in_current_span())),
+                AbortOnDropHandle::new(wmall_tasks::spawn(
+                    self.fetching.track(fetch).in_current_span(),
+                )),
             ));
         }
     }

@@ -140,7 +140,7 @@ impl ClientInner {
                     .map(|parts| parts.concat()),
             );
         }
-        tokio::task::spawn_blocking(move || join_verified(scheme, &pieces, chunk, length))
+        wmall_tasks::blocking(move || join_verified(scheme, &pieces, chunk, length))
             .await
             .ok()?
     }

@@ -13,6 +13,7 @@ use wmall_manifest::{PartHasher, Stripe};
 use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, inherit};
 
 use super::hedge::{SLOT_TIMEOUT, Wanted};
@@ -116,7 +117,7 @@ impl ShardRead {
             );
             Err(RpcError::new(ErrorCode::Corrupt, reason))
         };
-        tokio::task::spawn_blocking(computing)
+        wmall_tasks::blocking(computing)
             .await
             .map_err(RpcError::internal)?
     }
@@ -165,7 +166,7 @@ impl ClientInner {
                     (self.clone(), slot.clone(), gathering.wanted(slot.slot));
                 let reading =
                     async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
-                running.spawn(inherit(progress.track(reading)).in_current_span());
+                running.spawn_boxed(inherit(progress.track(reading)).in_current_span());
             }
             if running.is_empty() {
                 return Err(last);

@@ -14,6 +14,7 @@ use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
 use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
 use wmall_proto::versions::{Properties, VersionOutcome};
 use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, PoolId, RpcError, UploadId};
+use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::inherit;
 
 use super::chunk::{ChunkPut, Receipts};
@@ -161,7 +162,7 @@ impl Upload {
                 claimed,
             })
         };
-        self.running.spawn(inherit(putting).in_current_span());
+        self.running.spawn_boxed(inherit(putting).in_current_span());
         // Collect finished chunks, which may complete a part.
         while let Some(joined) = self.running.try_join_next() {
             self.record(joined)?;
@@ -305,7 +306,7 @@ impl Upload {
             .map(|ids| ChunkId::of(&Block::Part(ids.to_vec()).encode()))
             .collect();
         if let Some(block) = manifest.root_block(parts) {
-            root.spawn(self.put_block(block).in_current_span());
+            root.spawn_boxed(self.put_block(block).in_current_span());
         }
         self.flush().await?;
         self.commit_full_parts().await?;

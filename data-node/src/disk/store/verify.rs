@@ -79,7 +79,7 @@ impl DiskStore {
             drop(turn);
             looked
         };
-        tokio::task::spawn_blocking(looking)
+        wmall_tasks::blocking(looking)
             .await
             .map_err(RpcError::internal)?
     }

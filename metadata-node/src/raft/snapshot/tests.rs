@@ -110,11 +110,11 @@ fn a_flipped_byte_in_a_snapshot_is_never_believed() {
 }
 
 /// Measures apply latency during a dump of `WMALL_USERS` users, and the time to load the dump, on the
-/// production storage engine. Run with `cargo test --profile ci --workspace --lib applying_beside --
+/// production storage engine. Run with `cargo test --lib applying_beside --
 /// --ignored --nocapture`.
 #[test]
 #[ignore = "manual: a measurement"]
-fn applying_beside_a_dump_of_many_users() {
+fn manual_applying_beside_a_dump_of_many_users() {
     let users: u64 = std::env::var("WMALL_USERS").map_or(1_000_000, |n| n.parse().unwrap());
     let folder = tempfile::tempdir().unwrap();
     let store = |name| crate::view::anew(&folder.path().join(name)).unwrap();

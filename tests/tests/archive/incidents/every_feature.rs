@@ -142,7 +142,7 @@ impl Site {
 }
 
 #[test]
-#[ignore = "soak: takes minutes"]
+#[ignore = "test-all"]
 fn every_feature_survives_each_recovery() {
     let mut site = Site::up();
     site.net.cluster.user("admin", "mallory", &[]);

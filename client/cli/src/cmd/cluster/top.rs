@@ -1,16 +1,11 @@
 //! `wmall top`: shows the cluster status in the terminal and refreshes it every second. It uses the same data
 //! as the dashboard.
 
-use std::io::IsTerminal;
-use std::pin::pin;
+use std::io;
 use std::time::{Duration, Instant};
 
-use ratatui::Frame;
-use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
-use ratatui::layout::{Constraint, Layout};
-use ratatui::style::{Color, Modifier, Style, Stylize};
-use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Gauge, Paragraph, Row, Table};
+use console::{Key, Style, Term, style, truncate_str};
+use wmall_client::Client;
 use wmall_proto::capacity::{CapacityLevel, CapacityReport};
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{Finding, Severity, health};
@@ -18,203 +13,185 @@ use wmall_proto::status::{ClusterStatus, NodeState, NodeStatus};
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::bytes;
+use crate::output::{bytes, printable, table};
 
-/// Intervals between status requests and between keyboard polls.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_FINDINGS: usize = 8;
+const GAUGE_COLUMNS: usize = 40;
 
-/// The last status received, and the error if a refresh has failed since.
-struct Shown {
-    status: ClusterStatus,
-    at: Instant,
-    error: Option<String>,
-}
+/// Switches to the alternate screen and hides the cursor.
+const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l";
+const LEAVE_SCREEN: &str = "\x1b[?25h\x1b[?1049l";
+const CURSOR_HOME: &str = "\x1b[H";
+const ERASE_LINE: &str = "\x1b[2K";
+const ERASE_BELOW: &str = "\x1b[J";
 
 /// Shows the status until the user presses `q`, Escape or Ctrl-C.
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
-    if !std::io::stdout().is_terminal() {
+    let terminal = Term::stdout();
+    if !terminal.is_term() {
         return Err(Failure::usage("`top` needs a terminal")
             .hint("`wmall status` prints the same information once"));
     }
     let store = context.connect().await?;
-    let mut shown = Shown {
-        status: store.status().await?,
-        at: Instant::now(),
-        error: None,
+    let status = store.status().await?;
+
+    let failed = |e: io::Error| Failure::local("cannot draw on this terminal", &e);
+    terminal.write_str(ENTER_SCREEN).map_err(failed)?;
+    // Keys are read on another thread, since the leader may not respond.
+    let outcome = tokio::select! {
+        biased;
+        outcome = refresh(&terminal, &store, status) => outcome,
+        quit = wmall_tasks::blocking(wait_for_quit) => quit.map_err(io::Error::other).flatten(),
     };
-    let failed = |e: std::io::Error| Failure::local("cannot draw on this terminal", &e);
-    let mut terminal = ratatui::try_init().map_err(failed)?;
-    let outcome = async {
-        loop {
-            terminal.draw(|frame| draw(frame, &shown)).map_err(failed)?;
-            if tokio::task::block_in_place(quit_requested).map_err(failed)? {
-                return Ok(());
+
+    let restored = terminal.write_str(LEAVE_SCREEN);
+    store.close().await;
+    outcome.and(restored).map_err(failed)
+}
+
+fn wait_for_quit() -> io::Result<()> {
+    let terminal = Term::stdout();
+    while !matches!(
+        terminal.read_key_raw()?,
+        Key::Char('q') | Key::Escape | Key::CtrlC
+    ) {}
+    Ok(())
+}
+
+/// Redraws the screen until the terminal fails. A failed request leaves the last status there.
+async fn refresh(terminal: &Term, store: &Client, mut status: ClusterStatus) -> io::Result<()> {
+    let mut received = Instant::now();
+    let mut failure = None;
+    loop {
+        draw(terminal, &screen(&status, failure.take()))?;
+        tokio::time::sleep(REFRESH_INTERVAL).await;
+
+        match store.status().await {
+            Ok(newer) => {
+                status = newer;
+                received = Instant::now();
             }
-            if shown.at.elapsed() >= REFRESH_INTERVAL {
-                // Keep handling keys while waiting, since the leader may not respond.
-                let mut asking = pin!(store.status());
-                let answer = loop {
-                    tokio::select! {
-                        answer = &mut asking => break answer,
-                        () = tokio::time::sleep(POLL_INTERVAL) => {
-                            if tokio::task::block_in_place(quit_requested).map_err(failed)? {
-                                return Ok(());
-                            }
-                        }
-                    }
-                };
-                match answer {
-                    Ok(status) => {
-                        shown = Shown {
-                            status,
-                            at: Instant::now(),
-                            error: None,
-                        }
-                    }
-                    Err(error) => shown.error = Some(error.to_string()),
-                }
+            Err(error) => {
+                let age = received.elapsed().as_secs();
+                failure = Some(format!("last updated {age} s ago: {error}"));
             }
         }
-    };
-    let outcome = outcome.await;
-    ratatui::restore();
-    store.close().await;
-    outcome
-}
-
-/// Polls the keyboard briefly, and returns whether a quit key was pressed.
-fn quit_requested() -> std::io::Result<bool> {
-    if !event::poll(POLL_INTERVAL)? {
-        return Ok(false);
-    }
-    let Event::Key(key) = event::read()? else {
-        return Ok(false);
-    };
-    let is_interrupt =
-        key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('c');
-    Ok(is_interrupt || matches!(key.code, KeyCode::Char('q') | KeyCode::Esc))
-}
-
-fn color(grade: Grade) -> Color {
-    match grade {
-        Grade::Stable => Color::Green,
-        Grade::Warning => Color::Yellow,
-        Grade::Danger | Grade::Unavailable | Grade::Lost => Color::Red,
     }
 }
 
-fn draw(frame: &mut Frame<'_>, shown: &Shown) {
-    let status = &shown.status;
-    let findings = health(status);
-    let parts = [
-        Constraint::Length(2),
-        Constraint::Length(3),
-        Constraint::Length(1),
-        Constraint::Length(findings.len().clamp(1, 8) as u16 + 2),
-        Constraint::Min(3),
+/// Overwrites the screen in one write, which avoids flicker.
+fn draw(terminal: &Term, lines: &[String]) -> io::Result<()> {
+    let (rows, columns) = terminal.size();
+    let width = usize::from(columns.saturating_sub(1));
+    let clip = |line: &String| format!("{ERASE_LINE}{}", truncate_str(line, width, "…"));
+    let visible = Vec::from_iter(lines.iter().take(rows.into()).map(clip));
+
+    terminal.write_str(&format!(
+        "{CURSOR_HOME}{}{ERASE_BELOW}",
+        visible.join("\r\n")
+    ))
+}
+
+fn screen(status: &ClusterStatus, failure: Option<String>) -> Vec<String> {
+    let notice = match failure {
+        Some(failure) => style(printable(&failure)).red().to_string(),
+        None => style("press q to quit").dim().to_string(),
+    };
+    let sections = [
+        vec![style(printable(&status.summary)).bold().to_string(), notice],
+        ratio_gauge(&status.capacity),
+        vec![chunk_counts(status)],
+        findings_list(&health(status)),
+        node_table(&status.nodes),
     ];
-    let [head, ratio, chunks, finding, nodes] = Layout::vertical(parts).areas(frame.area());
+    sections.join(&String::new())
+}
 
-    let age = match &shown.error {
-        Some(error) => Line::from(format!(
-            "last updated {} s ago: {error}",
-            shown.at.elapsed().as_secs()
-        ))
-        .red(),
-        None => Line::from("press q to quit").dim(),
+fn ratio_gauge(capacity: &CapacityReport) -> Vec<String> {
+    let color = match capacity.level {
+        CapacityLevel::Safe => Style::new().green(),
+        CapacityLevel::Warning => Style::new().yellow(),
+        _ => Style::new().red(),
     };
-    frame.render_widget(
-        Paragraph::new(vec![Line::from(status.summary.clone()).bold(), age]),
-        head,
-    );
+    let ratio = capacity.ratio_ppm as f64 / 1e6;
+    let filled = "█".repeat((ratio.min(1.0) * GAUGE_COLUMNS as f64) as usize);
+    let bar = color.apply_to(format!("{filled:░<GAUGE_COLUMNS$}"));
 
-    frame.render_widget(ratio_gauge(&status.capacity), ratio);
+    vec![
+        "completeness ratio (how full), warning at 0.70".into(),
+        format!("{bar} {ratio:.2} ({})", capacity.fullness()),
+    ]
+}
 
-    let grade = |grade: Grade| {
+fn chunk_counts(status: &ClusterStatus) -> String {
+    let counts = Grade::ALL.map(|grade| {
         let count = status.chunks.get(grade);
-        let style = if count == 0 {
-            Style::new().dim()
-        } else {
-            Style::new().fg(color(grade))
+        let text = style(format!("{count} {}", grade.as_str()));
+        let colored = match grade {
+            _ if count == 0 => text.dim(),
+            Grade::Stable => text.green(),
+            Grade::Warning => text.yellow(),
+            Grade::Danger | Grade::Unavailable | Grade::Lost => text.red(),
         };
-        Span::styled(format!("{count} {}   ", grade.as_str()), style)
-    };
-    let mut line: Vec<Span<'_>> = Grade::ALL.map(grade).into();
+        colored.to_string()
+    });
+
     let repair = &status.repair;
-    line.push(Span::raw(format!(
-        "{} slots moving, {} queued",
-        repair.moving, repair.waiting
-    )));
-    frame.render_widget(Line::from(line), chunks);
-
-    frame.render_widget(findings_list(&findings), finding);
-
-    let widths = [
-        Constraint::Min(12),
-        Constraint::Length(12),
-        Constraint::Length(14),
-        Constraint::Length(24),
-        Constraint::Length(10),
-    ];
-    let columns =
-        Row::new(["node", "zone", "state", "used", "missing"]).add_modifier(Modifier::DIM);
-    let table = Table::new(status.nodes.iter().map(node_row), widths).header(columns);
-    frame.render_widget(table.block(Block::bordered().title("data nodes")), nodes);
+    format!(
+        "{}   {} slots moving, {} queued",
+        counts.join("   "),
+        repair.moving,
+        repair.waiting
+    )
 }
 
-fn ratio_gauge(capacity: &CapacityReport) -> Gauge<'static> {
-    let fill = capacity.ratio_ppm as f64 / 1e6;
-    let level = match capacity.level {
-        CapacityLevel::Safe => Color::Green,
-        CapacityLevel::Warning => Color::Yellow,
-        _ => Color::Red,
-    };
-    let gauge = Gauge::default()
-        .block(Block::bordered().title("completeness ratio (how full), warning at 0.70"));
-    gauge
-        .gauge_style(level)
-        .ratio(fill.clamp(0.0, 1.0))
-        .label(format!("{fill:.2} ({})", capacity.fullness()))
-}
-
-fn findings_list(findings: &[Finding]) -> Paragraph<'static> {
-    let row = |f: &Finding| {
-        let style = match f.severity {
-            _ if f.muted => Style::new().dim(),
-            Severity::Warning => Style::new().fg(Color::Yellow),
-            Severity::Error => Style::new().fg(Color::Red),
-        };
-        Line::from(vec![
-            Span::styled(format!("{} ", f.code), style),
-            Span::raw(f.what.clone()),
-        ])
-    };
-    let mut lines: Vec<Line<'_>> = findings.iter().map(row).collect();
-    if lines.is_empty() {
-        lines.push(Line::from("nothing needs attention").green());
+fn findings_list(findings: &[Finding]) -> Vec<String> {
+    if findings.is_empty() {
+        return vec![style("nothing needs attention").green().to_string()];
     }
-    Paragraph::new(lines).block(Block::bordered().title("findings"))
+
+    let line = |finding: &Finding| {
+        let code = match finding.severity {
+            _ if finding.muted => style(&finding.code).dim(),
+            Severity::Warning => style(&finding.code).yellow(),
+            Severity::Error => style(&finding.code).red(),
+        };
+        format!("{code} {}", printable(&finding.what))
+    };
+    findings.iter().take(MAX_FINDINGS).map(line).collect()
 }
 
-fn node_row(node: &NodeStatus) -> Row<'static> {
-    let style = match node.state {
+fn node_table(nodes: &[NodeStatus]) -> Vec<String> {
+    let text = table(
+        &["node", "zone", "state", "used", "missing"],
+        nodes.iter().map(node_row),
+    );
+    let colors = nodes.iter().map(|node| match node.state {
         NodeState::Up => Style::new(),
-        NodeState::Suspect => Style::new().fg(Color::Yellow),
-        NodeState::Down => Style::new().fg(Color::Red),
-    };
+        NodeState::Suspect => Style::new().yellow(),
+        NodeState::Down => Style::new().red(),
+    });
+
+    let with_header = std::iter::once(Style::new().dim()).chain(colors);
+    with_header
+        .zip(text.lines())
+        .map(|(color, line)| color.apply_to(line).to_string())
+        .collect()
+}
+
+fn node_row(node: &NodeStatus) -> Vec<String> {
     let used = format!(
         "{} of {}",
         bytes(node.sum(|d| d.segment_bytes)),
         bytes(node.sum(|d| d.capacity_bytes))
     );
     let missing = node.sum(|d| d.tickets).to_string();
-    Row::new([
+    vec![
         node.name.to_string(),
         node.zone.to_string(),
         node.state.as_str().into(),
         used,
         missing,
-    ])
-    .style(style)
+    ]
 }

@@ -137,7 +137,7 @@ impl PartFile {
             download.keys().cloned()
         };
         let size = download.size();
-        let checking = tokio::task::spawn_blocking(move || {
+        let checking = wmall_tasks::blocking(move || {
             missing_ranges(
                 &file,
                 older.as_ref(),

@@ -323,7 +323,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
     options.profile = Profile::built_in(profile.text())
         .and_then(|text| text.parse().ok())
         .unwrap_or_default();
-    let read = tokio::task::spawn_blocking(move || Export::inspect(export, &options, per));
+    let read = wmall_tasks::blocking(move || Export::inspect(export, &options, per));
     let export = read
         .await
         .map_err(|why| unavailable("internal", why))?

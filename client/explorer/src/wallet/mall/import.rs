@@ -84,9 +84,8 @@ impl Import {
             .await
             .map_err(mistyped)?
             .merchant;
-        let read = tokio::task::spawn_blocking(move || {
-            Catalogue::inspect(&file[..], &columns, &options, None)
-        });
+        let read =
+            wmall_tasks::blocking(move || Catalogue::inspect(&file[..], &columns, &options, None));
         let catalogue = read
             .await
             .map_err(|why| unavailable("internal", why))?

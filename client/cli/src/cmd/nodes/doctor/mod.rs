@@ -48,7 +48,7 @@ pub(crate) async fn run(
     node: Option<&Path>,
 ) -> Result<(), Failure> {
     let at = folder.to_path_buf();
-    let disk = tokio::task::spawn_blocking(move || measure(&at)).await;
+    let disk = wmall_tasks::blocking(move || measure(&at)).await;
     let disk = disk.map_err(|error| Failure::local("cannot measure the disk", &error))?;
     let path = folder.display();
     let disk = disk.map_err(|error| Failure::local(format!("cannot write to {path}"), &error))?;

@@ -3,6 +3,7 @@
 use std::io;
 
 use tokio::task::JoinSet;
+use wmall_tasks::SpawnBoxed;
 
 use super::source::unreadable;
 use crate::exit::Failure;
@@ -24,7 +25,7 @@ pub(super) async fn for_each<
         while running.len() < limit
             && let Some(item) = items.next()
         {
-            running.spawn(start(item.map_err(unreadable)?));
+            running.spawn_boxed(start(item.map_err(unreadable)?));
         }
         let Some(joined) = running.join_next().await else {
             return Ok(());

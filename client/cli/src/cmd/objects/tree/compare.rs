@@ -81,13 +81,13 @@ pub(super) struct Files {
 impl Files {
     pub(super) fn new(job: &Arc<Job>) -> Self {
         let ((sender, pages), job) = (mpsc::channel(1), job.clone());
-        tokio::task::spawn_blocking(move || {
+        drop(wmall_tasks::blocking(move || {
             let mut walk = Walk::new(&job.directory, &job.filter);
             while sender
                 .blocking_send(walk.by_ref().take(PAGE).collect())
                 .is_ok()
             {}
-        });
+        }));
         Self {
             pages: Some(pages),
             page: VecDeque::new(),

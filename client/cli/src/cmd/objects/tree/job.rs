@@ -13,6 +13,7 @@ use wmall_client::{Client, Progress, PutOptions, SealKeys, Source};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::{BucketName, ObjectName};
+use wmall_tasks::SpawnBoxed;
 
 use super::content::{self, Stamp};
 use super::filter::Filter;
@@ -160,7 +161,7 @@ impl Job {
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let _thread = self.threads.acquire().await.map_err(io::Error::other)?;
-        tokio::task::spawn_blocking(work)
+        wmall_tasks::blocking(work)
             .await
             .map_err(io::Error::other)?
     }
@@ -324,7 +325,7 @@ impl Workers {
             }
             drop(memory);
         };
-        self.running.spawn(working.in_current_span());
+        self.running.spawn_boxed(working.in_current_span());
         Ok(())
     }
 

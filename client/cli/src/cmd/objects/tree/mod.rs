@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use wmall_client::PutOptions;
 use wmall_manifest::check_chunk_size;
+use wmall_tasks::SpawnBoxed;
 
 use compare::{Files, Objects};
 use content::Stamp;
@@ -281,7 +282,7 @@ async fn pass(
     };
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
-        counting.spawn(count(job.clone(), workers.report.clone(), direction));
+        counting.spawn_boxed(count(job.clone(), workers.report.clone(), direction));
     }
     match direction {
         Direction::Upload => upload::pass(job, workers, &removals).await?,

@@ -1,4 +1,4 @@
-//! Bodies of the fuzz targets, shared by the fuzzers (`tests/fuzz/`) and the regression tests in `make test`.
+//! Bodies of the fuzz targets, shared by the fuzzers (`fuzz_targets/`) and the regression tests in `make test`.
 //! Each panics when it finds a bug.
 
 use std::collections::BTreeMap;

@@ -1,0 +1,50 @@
+//! Skips the definitions of the command groups that a command line does not name. Defining all
+//! commands takes longer than running many of them.
+
+use std::cell::Cell;
+
+use clap::{ArgMatches, Command, Error, FromArgMatches, Subcommand};
+
+thread_local! {
+    /// Clap's derived code passes no context to [`Lazy`].
+    static SKIP_UNNAMED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `define`, and leaves each [`Lazy`] group empty unless an argument of this process names it.
+pub(super) fn only_named_groups(define: fn() -> Command) -> Command {
+    SKIP_UNNAMED.set(true);
+    let command = define();
+    SKIP_UNNAMED.set(false);
+    command
+}
+
+/// A group of subcommands that [`only_named_groups`] may skip.
+#[derive(Debug)]
+pub(crate) struct Lazy<T>(pub(crate) T);
+
+impl<T: Subcommand> Subcommand for Lazy<T> {
+    fn augment_subcommands(group: Command) -> Command {
+        if SKIP_UNNAMED.get() && std::env::args_os().all(|word| word != group.get_name()) {
+            return group;
+        }
+        T::augment_subcommands(group)
+    }
+
+    fn augment_subcommands_for_update(group: Command) -> Command {
+        T::augment_subcommands_for_update(group)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        T::has_subcommand(name)
+    }
+}
+
+impl<T: FromArgMatches> FromArgMatches for Lazy<T> {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        T::from_arg_matches(matches).map(Self)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        self.0.update_from_arg_matches(matches)
+    }
+}

@@ -1,0 +1,79 @@
+//! Runs nodes with injected faults, which `wmall` itself does not offer. The process is a second
+//! copy of the running test program.
+//!
+//! | Role | Faults |
+//! |---|---|
+//! | any | `older` supports only feature level 1 |
+//! | data node | `wrong-bytes`, `false-receipts`, `withhold`, `full`, `slow` |
+//! | validator | `lies` forges the first response of each kind, `equivocates` signs conflicting votes, and `abort-at POINT` aborts at a fault injection point |
+
+use std::env;
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use wmall_data_node::InjectedFaults;
+use wmall_runtime::Shutdown;
+
+const CONFIG: &str = "WMALL_FAULTY_CONFIG";
+const FAULTS: &str = "WMALL_FAULTS";
+
+/// Returns the command that runs a node with these faults. The name of `config` selects the role.
+pub fn command(config: &Path, faults: &[&str]) -> Command {
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.args(["--ignored", "--nocapture", "--exact", "manual_faulty_node"]);
+    command.env(CONFIG, config).env(FAULTS, faults.join(" "));
+    command
+}
+
+/// Runs the node if [`command`] started this process. Prints a fatal error to stderr.
+pub fn main() {
+    let Some(config) = env::var_os(CONFIG).map(PathBuf::from) else {
+        return;
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+
+    if let Err(why) = runtime.block_on(run(&config)) {
+        eprintln!("{why}");
+        std::process::exit(1);
+    }
+}
+
+async fn run(path: &Path) -> Result<(), Box<dyn Error>> {
+    inject(path, &env::var(FAULTS)?)?;
+    let shutdown = Shutdown::new();
+    shutdown.on_signals()?;
+
+    if path.ends_with("validator.toml") {
+        let config = wmall_chain::Config::load(path)?;
+        wmall_runtime::logging::init(&config.raw.log);
+        wmall_chain::run(config, shutdown).await?;
+    } else if path.ends_with("metadata-node.toml") {
+        wmall_metadata_node::run(wmall_metadata_node::Config::load(path)?, shutdown).await?;
+    } else {
+        wmall_data_node::run(wmall_data_node::Config::load(path)?, shutdown).await?;
+    }
+    Ok(())
+}
+
+fn inject(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
+    let mut of_data_node = InjectedFaults::default();
+    let mut words = faults.split_whitespace();
+    while let Some(fault) = words.next() {
+        match fault {
+            "older" => wmall_proto::release::pretended::know_up_to(1),
+            "wrong-bytes" => of_data_node.wrong_bytes = true,
+            "false-receipts" => of_data_node.false_receipts = true,
+            "withhold" => of_data_node.withhold = true,
+            "full" => of_data_node.full = true,
+            "slow" => of_data_node.slow = true,
+            "lies" => wmall_chain::begin_lying(&wmall_chain::Config::load(path)?.raw.data_dir),
+            "equivocates" => wmall_chain::begin_equivocating(),
+            "abort-at" => wmall_chain::abort_at(words.next().ok_or("abort-at needs a point")?),
+            other => return Err(format!("unknown fault {other}").into()),
+        }
+    }
+
+    wmall_data_node::inject(of_data_node);
+    Ok(())
+}
