@@ -104,6 +104,9 @@ fn complete_the_stamp_card(cluster: &Cluster) {
 
 /// A migration never takes a right from a key.
 fn use_each_staff_right(cluster: &Cluster) {
+    let shop = User::of_devnet(cluster, "merchant-1");
+    shop.sends(cluster, &words("settlement deposit --amount 100"));
+
     let award = format!(
         "points award --to {} --points 1 --reference staff",
         saved_text(cluster, "payee.account")
