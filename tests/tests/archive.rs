@@ -124,11 +124,13 @@ fn primary(cluster: &Cluster) -> (String, u64) {
 
 /// Waits until a validator's status satisfies `holds`.
 fn wait_for(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) {
-    wait_until(validator, LONG, || {
-        let all = status(cluster)["validators"].clone();
-        all.as_array()
-            .is_some_and(|all| all.iter().any(|v| v["name"] == validator && holds(v)))
-    });
+    wait_until(validator, LONG, || has_status(cluster, validator, &holds));
+}
+
+fn has_status(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) -> bool {
+    status(cluster)["validators"]
+        .as_array()
+        .is_some_and(|all| all.iter().any(|v| v["name"] == validator && holds(v)))
 }
 
 /// Counts the occurrences of `what` in a validator's log.

@@ -3,7 +3,7 @@
 
 mod every_feature;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -20,6 +20,8 @@ struct Net {
     short: String,
     /// The hash of each block that was reported to a client as final, by height.
     told: BTreeMap<u64, Value>,
+    /// The validators that have been restored from a backup.
+    rolled_back: BTreeSet<&'static str>,
 }
 
 impl Net {
@@ -49,6 +51,7 @@ impl Net {
             long,
             short,
             told: BTreeMap::new(),
+            rolled_back: BTreeSet::new(),
         }
     }
 
@@ -61,9 +64,49 @@ impl Net {
     }
 
     fn wait_all(&self, holds: impl Fn(&Value) -> bool) {
-        VALIDATORS
+        for validator in VALIDATORS {
+            wait_until(validator, LONG, || {
+                self.rejoin_stale_validators();
+                has_status(&self.cluster, validator, &holds)
+            });
+        }
+    }
+
+    /// Runs the remedy that a rolled-back validator prints when it exits.
+    ///
+    /// It rejoins by itself only if it is among the signers of the archive's certificate. Otherwise
+    /// a peer may show it a lost vote, which it cannot tell from that of a second process.
+    fn rejoin_stale_validators(&self) {
+        for validator in self
+            .rolled_back
             .iter()
-            .for_each(|validator| wait_for(&self.cluster, validator, &holds));
+            .filter(|name| self.must_rejoin(name))
+        {
+            eprintln!("{validator} has found a vote that its log lacks");
+            wait_until("the validator exits", LONG, || {
+                let processes = self.cluster.processes();
+                processes
+                    .iter()
+                    .any(|node| node["name"] == *validator && node["running"] == false)
+            });
+
+            let config = self.cluster.node_config(validator).display().to_string();
+            let output = wmall(&["--config", &config, "validator", "init", "--rejoin"]);
+            assert!(output.status.success(), "{output:?}");
+
+            self.cluster.devnet("start", validator, &[]);
+            wait_until("the validator logs its start", LONG, || {
+                !self.must_rejoin(validator)
+            });
+        }
+    }
+
+    /// Returns whether a validator's log ends with the error `unsafe` and the advice to rejoin.
+    fn must_rejoin(&self, validator: &str) -> bool {
+        let path = self.cluster.folder().join(format!("logs/{validator}.log"));
+        let log = std::fs::read_to_string(path).unwrap();
+        let last_run = log.rsplit("validator up").next().unwrap();
+        last_run.contains("error[unsafe]") && last_run.contains("`wmall validator init --rejoin`")
     }
 
     /// Waits until every validator has adopted the archive's blocks.
@@ -131,7 +174,7 @@ impl Net {
         let _ = std::fs::remove_dir_all(to);
         assert!(
             Command::new("cp")
-                .arg("-a")
+                .args(["-a", "--sparse=always"])
                 .args([from, to])
                 .status()
                 .unwrap()
@@ -147,7 +190,8 @@ impl Net {
         self.each("start", &VALIDATORS);
     }
 
-    fn roll_back(&self, validators: &[&str]) {
+    fn roll_back(&mut self, validators: &[&'static str]) {
+        self.rolled_back.extend(validators);
         self.each("stop", validators);
         validators
             .iter()
@@ -366,6 +410,43 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.grow_past(net.top());
     // Rolling one validator back to before the resume does not disturb the others.
     net.roll_back(&VALIDATORS[..1]);
+    net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
+    net.grow_past(net.top());
+    net.assert_final_blocks_are_readable();
+}
+
+#[test]
+#[ignore = "test-all"]
+fn rolled_back_validator_that_did_not_sign_the_archive_rejoins_by_its_remedy() {
+    let mut net = Net::up(1, &["--data", "3"]);
+    net.grow_past(0);
+    net.back_up_validators();
+
+    // Replacing the primary needs a signed view change from each of the others.
+    let (replaced, view) = primary(&net.cluster);
+    net.cluster.devnet("kill", &replaced, &[]);
+    net.pay();
+    net.cluster.devnet("start", &replaced, &[]);
+    net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() > Some(view));
+    net.wait_archived();
+
+    // One of them misses the next checkpoint, whose certificate replaces the earlier ones.
+    let (current, _) = primary(&net.cluster);
+    let stale = VALIDATORS
+        .into_iter()
+        .find(|name| **name != replaced && **name != current)
+        .unwrap();
+    net.cluster.devnet("stop", stale, &[]);
+    net.pay();
+    wait_until("only the last certificate is archived", LONG, || {
+        let certificates = files(&net.cluster, &net.short, Kind::Checkpoint);
+        certificates
+            .first()
+            .is_some_and(|first| first.last.0 >= net.top())
+    });
+    net.cluster.devnet("start", stale, &[]);
+
+    net.roll_back(&[stale]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
     net.grow_past(net.top());
     net.assert_final_blocks_are_readable();
