@@ -2,6 +2,7 @@
 //! Compiled only with the `testing` feature, which only the workspace's own tests enable.
 
 use std::io;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -109,6 +110,10 @@ impl DiskFile for InjectedFile {
 
     fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
         self.0.read_cached(buffer, offset)
+    }
+
+    fn next_unwritten(&self, offset: u64) -> Option<Range<u64>> {
+        self.0.next_unwritten(offset)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

@@ -1,6 +1,7 @@
 //! The storage interface of a journal: one flat directory of preallocated files.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -43,6 +44,12 @@ pub trait DiskFile: Send + Sync {
     /// the disk. Errors are left for a normal read to report.
     fn read_cached(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
+    }
+    /// Returns the first range from `offset` on that is known to be unwritten, and so reads as
+    /// zeros. Internal and unstable.
+    #[doc(hidden)]
+    fn next_unwritten(&self, _offset: u64) -> Option<Range<u64>> {
+        None
     }
     /// Evicts the range from the page cache, so that the next read goes to the disk. Unsynced writes stay
     /// cached.

@@ -2,13 +2,14 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice, IoSliceMut};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use rustix::fs::FallocateFlags;
+use rustix::fs::{FallocateFlags, SeekFrom};
 use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::direct::Direct;
@@ -210,6 +211,13 @@ impl DiskFile for RealFile {
     fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
         let (length, parts) = (buffer.len(), &mut [IoSliceMut::new(buffer)]);
         rustix::io::preadv2(&self.file, parts, offset, ReadWriteFlags::NOWAIT) == Ok(length)
+    }
+
+    fn next_unwritten(&self, offset: u64) -> Option<Range<u64>> {
+        // Reads and writes are positional, so moving the file's offset affects none of them.
+        let start = rustix::fs::seek(&self.file, SeekFrom::Hole(offset)).ok()?;
+        let end = rustix::fs::seek(&self.file, SeekFrom::Data(start)).ok()?;
+        Some(start..end)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

@@ -296,7 +296,7 @@ fn replay_segment(
             Step::Nothing => {
                 let ending = match last {
                     _ if scanner.met_unreadable() => Ending::Unreadable,
-                    true => classify_tail(&mut scanner)?,
+                    true => classify_tail(&mut scanner, &*opened.file)?,
                     false => Ending::Rotten(position.offset),
                 };
                 match (ending, &mut visitor.damaged) {
@@ -375,12 +375,20 @@ pub(crate) fn skip_damage(
 
 /// Classifies an invalid position by scanning the bytes after it. A record that was written after the
 /// position became durable proves corruption. Anything else is the remains of an unacknowledged batch.
-fn classify_tail(scanner: &mut Scanner) -> Result<Ending, OpenError> {
+fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<Ending, OpenError> {
     let tail = scanner.offset;
     let end = scanner.size().min(tail + TORN_REACH);
+    // Ask before reading, because the kernel reports the pages that it has read ahead as data.
+    let unwritten = file.next_unwritten(tail).unwrap_or_default();
+
     let mut dirty_end = tail;
     let mut at = tail;
     while at + ALIGN <= end {
+        if unwritten.start <= at && at + ALIGN <= unwritten.end {
+            at = unwritten.end / ALIGN * ALIGN;
+            continue;
+        }
+
         let word = scanner.bytes(at, ALIGN as usize)?;
         if word.is_none() {
             // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it

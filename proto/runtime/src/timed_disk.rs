@@ -5,6 +5,7 @@
 //! key-value engines access directly.
 
 use std::io;
+use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
@@ -175,6 +176,10 @@ impl DiskFile for TimedFile {
     /// Not timed: a read from the page cache does not reach the disk.
     fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
         self.file.read_cached(buffer, offset)
+    }
+
+    fn next_unwritten(&self, offset: u64) -> Option<Range<u64>> {
+        self.file.next_unwritten(offset)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

@@ -116,6 +116,27 @@ fn a_real_disk_conforms() {
 }
 
 #[test]
+fn torn_bytes_on_both_sides_of_an_unwritten_range_are_zeroed() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = Arc::new(RealDisk::open(directory.path()).unwrap());
+    let open = || {
+        let options = Options {
+            segment_bytes: 64 << 20,
+            ..options()
+        };
+        Journal::open(disk.clone(), options, |_| Ok(())).unwrap()
+    };
+    open().append_and_wait(vec![record(1, 100)]).unwrap();
+    let file = disk.open(&crate::format::segment_name(0)).unwrap();
+
+    for torn in [8 << 10, 48 << 20] {
+        file.write_at(&[Bytes::from_static(b"torn")], torn).unwrap();
+        drop(open());
+        assert_eq!(file.read_vec(torn, 4).unwrap(), [0; 4], "at {torn}");
+    }
+}
+
+#[test]
 fn the_simulated_disk_conforms() {
     appends_survive_a_clean_stop(Arc::new(SimDisk::new()));
 }
