@@ -2,19 +2,27 @@
 //!
 //! A Raft entry consumes the token before the certificate is issued, so if two callers present the same
 //! token, only one succeeds. Only the leader issues and renews certificates, because only the leader is sure
-//! to know every revocation.
+//! to know every revocation. A follower forwards join requests, because a token lists only the
+//! members that responded when it was created.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use wmall_proto::identity::{Revocation, TokenId, TokenRecord};
 use wmall_proto::join::{IssuedCertificate, JoinReply, JoinRequest};
+use wmall_proto::release::FORWARDED_JOINS;
+use wmall_proto::rpc::{MetadataRequest, RaftRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, NodeName, Role, RpcError};
 use wmall_state::State;
 use wmall_state::command::Command;
-use wmall_transport::{Issuer, JoinHandler, Peer, Subject};
+use wmall_transport::{Endpoint, Issuer, JoinHandler, Peer, Subject};
 
 use crate::leader::{ClusterClock, Proposer, ReadIndex};
+use crate::raft::{Peers, leader};
+use crate::types::{Raft, target};
+
+/// Timeout for a forwarded join request. Repeating a request is safe.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Validity periods of the certificates that are issued.
 #[derive(Debug, Clone, Copy)]
@@ -40,10 +48,51 @@ pub(crate) struct Enrollment {
     pub(crate) proposer: Proposer,
     pub(crate) reads: ReadIndex,
     pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) raft: Raft,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) endpoint: Endpoint,
 }
 
 impl JoinHandler for Enrollment {
     async fn join(&self, request: JoinRequest) -> JoinReply {
+        let not_leader = match self.redeem(request.clone()).await {
+            Err(error) if error.code == ErrorCode::NotLeader => error,
+            reply => return reply,
+        };
+
+        match self.forward(request).await {
+            Some(Ok(Response::Renewed(issued))) => Ok(issued),
+            // Keep the code and the hint, by which a client recognises the leader's final rejection.
+            Some(Err(error)) => Err(RpcError {
+                reason: format!("forwarded to the leader: {}", error.reason),
+                ..not_leader
+            }),
+            _ => Err(not_leader),
+        }
+    }
+}
+
+fn bad_token(why: String) -> RpcError {
+    RpcError::new(ErrorCode::BadToken, why)
+        .hint("ask an operator for a new token: `wmall node token create`")
+}
+
+impl Enrollment {
+    /// Returns the leader's response, or `None` if there is no leader that accepts forwarded requests.
+    async fn forward(&self, request: JoinRequest) -> Option<Result<Response, RpcError>> {
+        if self.state.counters().1.feature_level < FORWARDED_JOINS {
+            return None;
+        }
+        let leader = leader(&self.raft)?;
+        let target = target(&leader)?;
+
+        let call = self.peers.address(&leader, RaftRequest::Join(request));
+        let call = MetadataRequest::Raft(call).into();
+        Some(self.endpoint.call(&target, &call, FORWARD_TIMEOUT).await)
+    }
+
+    /// Consumes a token and issues its certificate. Fails with `NotLeader` on a follower.
+    pub(crate) async fn redeem(&self, request: JoinRequest) -> JoinReply {
         let JoinRequest { secret, name, csr } = request;
         let id = TokenId::of(&secret);
         self.reads.wait().await?;
@@ -82,14 +131,7 @@ impl JoinHandler for Enrollment {
         );
         self.issue(token.role, name, &csr, map_version)
     }
-}
 
-fn bad_token(why: String) -> RpcError {
-    RpcError::new(ErrorCode::BadToken, why)
-        .hint("ask an operator for a new token: `wmall node token create`")
-}
-
-impl Enrollment {
     /// Issues a new certificate to a caller that authenticated with its current one.
     pub(crate) async fn renew(
         &self,

@@ -151,6 +151,9 @@ impl Parts {
             proposer: proposer.clone(),
             reads: reads.clone(),
             clock: clock.clone(),
+            raft: raft.clone(),
+            peers: peers.clone(),
+            endpoint: endpoint.clone(),
         });
         let mut parts = Self {
             config: config.clone(),

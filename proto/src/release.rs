@@ -37,6 +37,7 @@ pub const LEVELS: &[(u32, &str)] = &[
         7,
         "safer restores, sealed objects that are bound to their names, and quotas that count shared chunks once",
     ),
+    (8, "redeeming join tokens through any metadata node"),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -73,6 +74,9 @@ pub const WIDE_AREA: u32 = 7;
 pub const LIFECYCLE: u32 = 7;
 /// The first level with versioning, locks, tags, CORS and rights by prefix.
 pub const VERSIONS: u32 = 7;
+/// The first level at which followers forward join requests. Internal and unstable.
+#[doc(hidden)]
+pub const FORWARDED_JOINS: u32 = 8;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

@@ -474,3 +474,38 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     issue("1h");
     assert!(as_user(&carol, &["put", &file]).status.success());
 }
+
+#[test]
+#[ignore = "test-all"]
+fn token_that_lists_only_followers_is_redeemed_once() {
+    let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
+    let whole = token(&cluster, &["--role", "viewer", "--name", "eve"]);
+    let leader = cluster.leader();
+    let mut partial: wmall_proto::join::JoinToken = whole.parse().unwrap();
+    partial
+        .metadata
+        .retain(|member| member.name.as_str() != leader);
+
+    let directory = cluster.path("eve");
+    let joined = wmall(&[
+        "user",
+        "init",
+        "--join",
+        &partial.to_string(),
+        "--dir",
+        &directory,
+    ]);
+    assert!(joined.status.success(), "{joined:?}");
+    let status = as_user(&format!("{directory}/client.toml"), &["status"]);
+    assert!(status.status.success(), "{status:?}");
+
+    let again = wmall_fails(&[
+        "user",
+        "init",
+        "--join",
+        &whole,
+        "--dir",
+        &cluster.path("again"),
+    ]);
+    assert!(again.stderr.contains("error[bad_token]"), "{again:?}");
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use wmall_proto::identity::{Actor, AuditRecord, Scope, TokenId, TokenRecord, User};
-use wmall_proto::join::{JoinAddress, JoinToken};
+use wmall_proto::join::JoinToken;
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
@@ -30,14 +30,25 @@ impl Client {
         ttl: Duration,
         wait_for_layout: bool,
     ) -> Result<JoinToken, ClientError> {
-        let metadata = self.join_addresses().await?;
+        let mut metadata = Vec::new();
+        for answer in self
+            .inner
+            .members
+            .call_each(&MetadataRequest::JoinAddress.into())
+            .await?
+        {
+            match answer {
+                Response::JoinAddress(address) => metadata.extend(address),
+                _ => return Err(unexpected().into()),
+            }
+        }
         if metadata.is_empty() {
             let reason = "none of the responding metadata nodes has a join port";
             return Err(RpcError::new(ErrorCode::Unsupported, reason)
                 .hint("set `join_listen` in the configuration of the metadata nodes")
                 .into());
         }
-        let mut token = JoinToken {
+        let token = JoinToken {
             cluster: self.inner.endpoint.cluster(),
             ca: self.inner.endpoint.ca_fingerprint(),
             secret: wmall_base::random::bytes(),
@@ -56,38 +67,7 @@ impl Client {
             wait_for_layout,
         })
         .await?;
-
-        // Only the leader redeems a token. On a lossy link it may have missed the first request,
-        // although it has served this one.
-        if token.metadata.len() < self.inner.members.targets().len() {
-            for address in self.join_addresses().await.unwrap_or_default() {
-                if token
-                    .metadata
-                    .iter()
-                    .all(|known| known.name != address.name)
-                {
-                    token.metadata.push(address);
-                }
-            }
-        }
         Ok(token)
-    }
-
-    /// Returns the join ports of the metadata nodes that respond.
-    async fn join_addresses(&self) -> Result<Vec<JoinAddress>, ClientError> {
-        let mut metadata = Vec::new();
-        for answer in self
-            .inner
-            .members
-            .call_each(&MetadataRequest::JoinAddress.into())
-            .await?
-        {
-            match answer {
-                Response::JoinAddress(address) => metadata.extend(address),
-                _ => return Err(unexpected().into()),
-            }
-        }
-        Ok(metadata)
     }
 
     /// Returns a sign-in link for each metadata node that serves a dashboard. Each link works once, within

@@ -185,7 +185,7 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             RaftResponse::Vote(outcome(raft.vote(request).await)?)
         }
         RaftRequest::Hello => RaftResponse::Hello(peers.known(call.from)),
-        RaftRequest::Forward(_) => {
+        RaftRequest::Forward(_) | RaftRequest::Join(_) => {
             return Err(malformed("a forwarded call cannot be forwarded again"));
         }
     };

@@ -99,14 +99,18 @@ impl Handler for Service {
         }
         let may_forward = replier.may_forward();
         let serving = async {
-            if let Request::Metadata(MetadataRequest::Raft(
-                call @ RaftCall {
-                    message: RaftRequest::Forward(bytes),
-                    ..
-                },
-            )) = &request
-            {
-                return Box::pin(self.serve_forwarded(call, bytes)).await;
+            if let Request::Metadata(MetadataRequest::Raft(call)) = &request {
+                match &call.message {
+                    RaftRequest::Forward(bytes) => {
+                        return Box::pin(self.serve_forwarded(call, bytes)).await;
+                    }
+                    RaftRequest::Join(join) => {
+                        self.peers.check_call_incarnations(call)?;
+                        let issued = Box::pin(self.enrollment.redeem(join.clone())).await?;
+                        return Ok(Response::Renewed(issued));
+                    }
+                    _ => {}
+                }
             }
             if may_forward && let Some(answer) = Box::pin(self.forward(&peer, &request)).await {
                 return answer;

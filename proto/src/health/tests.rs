@@ -255,7 +255,7 @@ const BROKEN: &[(&str, Break, &str)] = &[
     (
         "VERSION_SKEW",
         |s| s.feature_level = 1,
-        "the upgrade is not finalized: all storage nodes support feature level 7, but the cluster is at level 1",
+        "the upgrade is not finalized: all storage nodes support feature level 8, but the cluster is at level 1",
     ),
     (
         "CERTIFICATE_ENDS",

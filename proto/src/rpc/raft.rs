@@ -41,6 +41,9 @@ pub enum RaftRequest {
     Hello,
     /// A call that a follower forwards to its leader. The response is that of the call.
     Forward(Vec<u8>),
+    /// A join request that a follower forwards to its leader. Internal and unstable.
+    #[doc(hidden)]
+    Join(crate::join::JoinRequest),
 }
 
 /// Status that a metadata node reports about itself.
