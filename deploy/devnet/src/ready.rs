@@ -1,26 +1,30 @@
-//! Waits for a new cluster's data nodes.
+//! Waits for a new cluster's data nodes and feature level.
 
 use std::time::{Duration, Instant};
 
 use wmall_client::Client;
 use wmall_proto::status::NodeState;
 
-/// Waits until `data` data nodes are up.
+/// Waits until `data` data nodes are up, and the first leader has set the feature level.
 pub(crate) async fn wait_for_nodes(
     store: &Client,
     data: usize,
     deadline: Instant,
 ) -> Result<(), String> {
     loop {
-        let seen = match store.status().await {
-            Ok(status) => status.nodes.iter().filter(|n| heard(n)).count(),
-            Err(_) => 0,
-        };
-        if seen >= data {
+        let status = store.status().await;
+        let nodes = status.iter().flat_map(|status| &status.nodes);
+        let seen = nodes.filter(|node| heard(node)).count();
+        let problem = if seen < data {
+            format!("only {seen} of {data} data nodes started")
+        } else if status.is_ok_and(|status| status.feature_level > 0) {
             return Ok(());
-        }
+        } else {
+            "the metadata leader has not set the feature level".into()
+        };
+
         if Instant::now() >= deadline {
-            return Err(format!("only {seen} of {data} data nodes started"));
+            return Err(problem);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
