@@ -17,7 +17,16 @@ fn liar(cluster: &Cluster, name: &str, lies: &[&str]) -> ByzantineNode {
 
 /// Starts a cluster with frequent challenges and a pool named `p`.
 fn cluster(data: &str, scheme: &str) -> Cluster {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", data, "--down-grace", "5s"]);
+    let cluster = Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        data,
+        "--pgs",
+        "16",
+        "--down-grace",
+        "5s",
+    ]);
     cluster.reconfigure("metadata-1", |config| {
         config.insert("challenge_every".into(), "300ms".into());
     });
@@ -118,7 +127,7 @@ fn withholding_is_found_out(data: &str, scheme: &str) {
 /// A node issues receipts without storing the pieces. Once it is honest again, the comparison with the
 /// metadata finds every missing piece, without any reads.
 fn false_promises_are_found_out(data: &str, scheme: &str) {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", data]);
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", data, "--pgs", "16"]);
     // No challenges and no scrub, so that only the comparison can detect the missing pieces.
     cluster.reconfigure("metadata-1", |config| {
         config.insert("challenge_every".into(), "1day".into());

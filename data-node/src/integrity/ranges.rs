@@ -98,6 +98,12 @@ impl Pass {
 impl Ranges {
     /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
+        // A node that lies about its pieces does not report that they are missing.
+        #[cfg(feature = "testing")]
+        if crate::injected::active().false_receipts {
+            return;
+        }
+
         let this = Arc::new(self);
         let mut running = tokio::task::JoinSet::new();
         for disk in this.disks.iter() {
