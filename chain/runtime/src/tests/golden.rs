@@ -224,6 +224,8 @@ fn manual_make_the_golden_chain() {
 )]
 fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
+    assert!(!folder.join(name).exists(), "{name} is frozen");
+
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join(name), encode(golden)).unwrap();
     std::fs::write(folder.join(digests), checkpoints.join("\n") + "\n").unwrap();
