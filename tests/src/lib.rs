@@ -17,6 +17,7 @@ pub mod fixture;
 pub mod flood;
 pub mod history;
 pub mod hostile;
+mod http;
 pub mod imports;
 pub mod netns;
 mod parties;
@@ -32,6 +33,7 @@ pub mod sites;
 pub mod skip;
 pub mod status;
 pub mod surface;
+mod wait;
 pub mod wan;
 
 use std::ops::Range;
@@ -42,6 +44,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
+
+pub use self::http::{http_ask, http_get};
+use self::wait::poll;
+pub use self::wait::wait_until;
 
 /// Returns the role of a devnet node, derived from its name.
 pub fn role_of(node: &str) -> &'static str {
@@ -70,59 +76,6 @@ pub fn wmall(args: &[&str]) -> Output {
         .stdin(Stdio::null())
         .output()
         .expect("wmall does not start")
-}
-
-/// Sends an HTTP GET and returns the response body.
-pub fn http_get(address: &str, path: &str) -> std::io::Result<String> {
-    let text = http_ask(address, path, "", Duration::from_secs(10))?;
-    let body = text
-        .split_once("\r\n\r\n")
-        .map(|(_, body)| body.to_string());
-    body.ok_or_else(|| std::io::Error::other(format!("no answer in HTTP: {text}")))
-}
-
-/// Sends an HTTP GET with the extra header `lines`, and returns the raw response.
-pub fn http_ask(
-    address: &str,
-    path: &str,
-    lines: &str,
-    limit: Duration,
-) -> std::io::Result<String> {
-    use std::io::{Read, Write};
-    let mut stream = std::net::TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(limit))?;
-    // HTTP/1.0 avoids chunked encoding.
-    write!(
-        stream,
-        "GET {path} HTTP/1.0\r\nHost: {address}\r\n{lines}\r\n"
-    )?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    Ok(text)
-}
-
-/// Polls `condition` until it holds. Returns false if an attempt that starts after `limit` fails.
-fn poll(limit: Duration, condition: &mut dyn FnMut() -> bool) -> bool {
-    let start = Instant::now();
-    loop {
-        let attempt = Instant::now();
-        if condition() {
-            return true;
-        }
-        if attempt - start >= limit {
-            return false;
-        }
-
-        // An attempt may start processes, so a long wait or a slow attempt is repeated less often.
-        let pause = (start.elapsed() / 10).max(attempt.elapsed());
-        std::thread::sleep(pause.clamp(Duration::from_millis(50), Duration::from_millis(250)));
-    }
-}
-
-/// Polls `condition` until it holds. Panics after `limit`.
-#[track_caller]
-pub fn wait_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
-    assert!(poll(limit, &mut condition), "not within {limit:?}: {what}");
 }
 
 /// Stored files, each as its CID and its content.

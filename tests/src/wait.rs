@@ -1,0 +1,27 @@
+//! Polls for a condition, up to a timeout.
+
+use std::time::{Duration, Instant};
+
+/// Polls `condition` until it holds. Returns false if an attempt that starts after `limit` fails.
+pub(crate) fn poll(limit: Duration, condition: &mut dyn FnMut() -> bool) -> bool {
+    let start = Instant::now();
+    loop {
+        let attempt = Instant::now();
+        if condition() {
+            return true;
+        }
+        if attempt - start >= limit {
+            return false;
+        }
+
+        // An attempt may start processes, so a long wait or a slow attempt is repeated less often.
+        let pause = (start.elapsed() / 10).max(attempt.elapsed());
+        std::thread::sleep(pause.clamp(Duration::from_millis(50), Duration::from_millis(250)));
+    }
+}
+
+/// Polls `condition` until it holds. Panics after `limit`.
+#[track_caller]
+pub fn wait_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
+    assert!(poll(limit, &mut condition), "not within {limit:?}: {what}");
+}
