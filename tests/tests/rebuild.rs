@@ -67,12 +67,12 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     cluster.run(&["put", &cluster.write("gone", &bytes(7, 50_000)), "b/gone"]);
     cluster.run(&["rm", "b/gone", "--purge"]);
     let kept = |node: &str| cluster.folder().join("nodes").join(node).join("disk-1/map");
-    wait_until("data nodes keep the map", Duration::from_secs(60), || {
+    wait_until("data nodes keep the map", Duration::from_secs(20), || {
         (1..=4).all(|i| kept(&format!("data-{i}")).exists())
     });
     wait_until(
         "data nodes know of the commits",
-        Duration::from_secs(60),
+        Duration::from_secs(20),
         || (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}"))),
     );
     // Stop the data nodes cleanly. A kill would lose unflushed index changes, including the latest commit
