@@ -61,8 +61,11 @@ program: tools # Build wmall with the features of the tests, so that both share 
 build: tools # Build wmall and all tests
 	$(CARGO) test --no-run
 
+# Only a documentation test has a file in its name. `--doc` would also search the crates that have `doctest = false`.
+DOCTESTS = $(CARGO) test --quiet -- .rs | grep -vE '^$$|^running 0|ok\. 0 passed'
+
 test: tools ## Run the unit tests and one journey per area (no root needed)
-	$(if $(HAS_NEXTEST),$(RUN) --status-level slow && $(CARGO) test --doc --quiet,$(CARGO) test)
+	$(if $(HAS_NEXTEST),$(RUN) --status-level slow && $(DOCTESTS),$(CARGO) test)
 
 # The pattern passes through the environment, so that neither make nor the shell expands it.
 unexport T
@@ -257,7 +260,7 @@ sdk-tools: tool-cache # Install what builds and checks the SDKs and the contract
 
 test-tools: tools nextest sdk-tools ## Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
-	need systemd-analyze systemd; need chromium chromium; need curl curl; need openssl openssl; \
+	need systemd-analyze systemd; need chromium-headless-shell chromium-headless-shell; need curl curl; need openssl openssl; \
 	need rclone rclone; need restic restic; need aria2c aria2; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \

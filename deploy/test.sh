@@ -73,7 +73,8 @@ export DPKG_DEB_COMPRESSOR_LEVEL=0
 ./deploy/dist.sh "$program" "$work/out"
 (cd "$work/out" && sha256sum --quiet -c SHA256SUMS)
 package=$(echo "$work"/out/*.deb)
-lintian --fail-on error "$package"
+# Rendering the hundreds of generated manual pages would take minutes.
+lintian --fail-on error --dont-check-part documentation/manual "$package"
 
 says Debian chroot
 # Use the host's package mirror.

@@ -8,11 +8,12 @@ import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 
 const require = createRequire(new URL("../../target/tools/browser/", import.meta.url));
-const [{ chromium }, { source: axe }] = [require("playwright-core"), require("axe-core")];
+const { chromium } = require("playwright-core");
+const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 
 export const [program, net] = process.argv.slice(2);
 export const explorer = readFileSync(`${net}/explorer.url`, "utf8").trim();
-export const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox", `--host-resolver-rules=MAP localhost ${new URL(explorer).hostname}`] });
+export const browser = await chromium.launch({ executablePath: "/usr/bin/chromium-headless-shell", args: ["--no-sandbox", "--disable-gpu", `--host-resolver-rules=MAP localhost ${new URL(explorer).hostname}`] });
 export const problems = [];
 const config = ["--config", `${net}/client.toml`];
 const inspected = new Set();
@@ -139,7 +140,7 @@ export class User {
     await page.evaluate(axe);
     for (const [colorScheme, viewport] of [["dark", { width: 360, height: 740 }], ["light", DESKTOP]]) {
       await Promise.all([page.emulateMedia({ colorScheme }), page.setViewportSize(viewport)]);
-      const { violations } = await page.evaluate("axe.run()");
+      const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'] })");
       problems.push(...violations.map(({ id, nodes }) => `${kind}, ${colorScheme}: ${id}: ${nodes[0].html}`));
       const isClipped = () => [document.documentElement, ...document.querySelectorAll(".wide")].some((box) => box.scrollWidth > box.clientWidth);
       if (await page.evaluate(isClipped)) problems.push(`${kind} is clipped at ${viewport.width} pixels`);

@@ -18,7 +18,7 @@ async function judge(page, name) {
   await page.evaluate(axe);
   for (const colorScheme of ["light", "dark"]) {
     await page.emulateMedia({ colorScheme });
-    const { violations } = await page.evaluate(() => axe.run());
+    const { violations } = await page.evaluate(() => axe.run({ resultTypes: ["violations"] }));
     violations.forEach(({ id, nodes }) => wrong.push(`${name}, axe, ${colorScheme}: ${id}: ${nodes[0].html}`));
   }
   await page.setViewportSize({ width: 360, height: 800 });
@@ -47,7 +47,7 @@ async function visit(context, first, look) {
 }
 
 async function main() {
-  const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox"] });
+  const browser = await chromium.launch({ executablePath: "/usr/bin/chromium-headless-shell", args: ["--no-sandbox", "--disable-gpu"] });
   const context = await browser.newContext({ viewport: { width: 1100, height: 900 }, bypassCSP: true });
   const page = await context.newPage();
   page.setDefaultTimeout(LIMIT);

@@ -104,7 +104,7 @@ export class Phone {
     if (await page.evaluate(() => document.documentElement.scrollWidth > 360)) problems.push(`${kind} is clipped in ${locale}`);
     if (locale === "zh-CN") return;
     if (!(await page.evaluate("'axe' in globalThis"))) await page.evaluate(axe);
-    const { violations } = await page.evaluate("axe.run()");
+    const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'] })");
     problems.push(...violations.map(({ id, nodes }) => `${kind}: ${id}: ${nodes[0].html}`));
   }
 }

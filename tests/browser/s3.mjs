@@ -20,7 +20,7 @@ const urls = {
   get: await getSignedUrl(s3, new GetObjectCommand(object)),
 };
 
-const browser = await require("playwright-core").chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox"] });
+const browser = await require("playwright-core").chromium.launch({ executablePath: "/usr/bin/chromium-headless-shell", args: ["--no-sandbox", "--disable-gpu"] });
 const page = await browser.newPage();
 await page.goto(origin);
 const upload = () =>

@@ -26,13 +26,22 @@ fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
 #[ignore = "test-all"]
 fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty() {
     // Pieces uploaded to a slot that has since moved are kept until their upload is too old to commit.
-    let options = ["--metadata", "1", "--data", "5", "--upload-grace", "15s"];
+    let options = [
+        "--metadata",
+        "1",
+        "--data",
+        "5",
+        "--upload-grace",
+        "15s",
+        "--pgs",
+        "256",
+    ];
     let cluster = Cluster::up_with(&options);
     let mut files = cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"]);
     cluster.wait_status("everything is stable", LONG, all_stable);
     let dry = cluster.json(&["node", "drain", "data-4", "--dry-run"]);
     assert!(
-        dry["slots"].as_u64().unwrap() > 500 && dry["stuck"] == 0 && dry["draining"] == false,
+        dry["slots"].as_u64().unwrap() > 125 && dry["stuck"] == 0 && dry["draining"] == false,
         "{dry}"
     );
     let stop = AtomicBool::new(false);
@@ -69,7 +78,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
     cluster.devnet("start", "data-4", &[]);
     cluster.run(&["node", "undrain", "data-4"]);
     cluster.wait_status("it is used again", LONG, |s| {
-        slots(s, "data-4") > 500 && all_stable(s)
+        slots(s, "data-4") > 125 && all_stable(s)
     });
 }
 

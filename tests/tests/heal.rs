@@ -15,7 +15,16 @@ fn put_files(cluster: &Cluster) -> Files {
 
 #[test]
 fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "6", "--down-grace", "4s"]);
+    let cluster = Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        "6",
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "256",
+    ]);
     let files = put_files(&cluster);
     for gone in ["data-2", "data-5"] {
         cluster.wait_status("everything is stable", LONG, all_stable);
@@ -43,9 +52,9 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
     cluster.assert_content(&cid, &late);
     // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
     cluster.devnet("start", "data-2", &[]);
-    // Its share among five nodes is 614 slots, and balancing stops within about 5% of that.
+    // Its share among five nodes is 154 slots, and balancing stops within about 5% of that.
     cluster.wait_status("it is used again", LONG, |s| {
-        slots(s, "data-2") >= 580 && all_stable(s)
+        slots(s, "data-2") >= 144 && all_stable(s)
     });
     cluster.assert_deep(&files);
 }
@@ -148,7 +157,16 @@ fn backfill_goes_on_after_every_crash() {
 #[test]
 #[ignore = "test-all"]
 fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "6", "--down-grace", "4s"]);
+    let cluster = Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        "6",
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "256",
+    ]);
     let files = put_files(&cluster);
     cluster.wait_status("everything is stable", LONG, all_stable);
     let held = |s: &Value| ["data-2", "data-5"].map(|n| slots(s, n));

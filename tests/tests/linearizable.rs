@@ -541,7 +541,7 @@ fn answers(log: &[(u64, Operation)]) -> usize {
 fn copy_folder(from: &Path, to: &Path) {
     assert!(
         Command::new("cp")
-            .arg("-a")
+            .args(["-a", "--sparse=always"])
             .args([from, to])
             .status()
             .unwrap()

@@ -202,7 +202,10 @@ fn table_of_metrics(prometheus: &Prometheus) -> String {
 #[ignore = "test-all: needs Prometheus"]
 fn rules_fire_and_clear_and_are_explained() {
     for (program, arguments) in [
-        ("promtool", &["test", "rules", "wmall.test.yml"][..]),
+        (
+            "promtool",
+            &["test", "rules", "wmall.test.yml", "days.test.yml"][..],
+        ),
         ("promtool", &["check", "config", "prometheus.yml"]),
         ("amtool", &["check-config", "alertmanager.yml"]),
     ] {
@@ -224,7 +227,7 @@ fn rules_fire_and_clear_and_are_explained() {
     let read = |path: &str| std::fs::read_to_string(rules().join(path)).unwrap();
     let (rules, tests, docs) = (
         read("wmall.rules.yml"),
-        read("wmall.test.yml"),
+        read("wmall.test.yml") + &read("days.test.yml"),
         read("../../docs/runbook.md"),
     );
     for alert in rules

@@ -20,11 +20,11 @@ fn put_some(cluster: &Cluster) -> Files {
 #[test]
 #[ignore = "test-all"]
 fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
-    let cluster = Cluster::up_with(&["--data", "5"]);
+    let cluster = Cluster::up_with(&["--data", "5", "--pgs", "256"]);
     // Move few slots at a time, so that the job can be paused while it is in progress.
     ["metadata-1", "metadata-2", "metadata-3"]
         .iter()
-        .for_each(|member| cluster.limit_moves(member, 16));
+        .for_each(|member| cluster.limit_moves(member, 4));
     let files = put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     let started = cluster.json(&["node", "drain", "data-2"]);
@@ -100,7 +100,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     cluster.assert_refused(&["job", "pause", "77"], 1, "not_found");
     cluster.run(&["node", "undrain", "data-2"]);
     cluster.wait_status("it is used again", LONG, |s| {
-        disk(s, "data-2", "disk-1")["slots"].as_u64() > Some(500)
+        disk(s, "data-2", "disk-1")["slots"].as_u64() > Some(125)
     });
     let second = cluster.json(&["node", "drain", "data-3"]);
     let number = second["job"].to_string();
@@ -112,7 +112,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
         "cancelled"
     );
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
-    assert!(disk(&cluster.json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(400));
+    assert!(disk(&cluster.json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(100));
     assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 2);
     for (cid, content) in &files {
         cluster.assert_content(cid, content);

@@ -474,6 +474,28 @@ fn every_crate_has_a_description() {
     }
 }
 
+/// Most crates turn documentation tests off, because rustdoc needs seconds to find that there are none.
+#[test]
+fn crates_with_examples_run_their_documentation_tests() {
+    let metadata = metadata();
+    let packages = metadata["packages"].as_array().unwrap().iter();
+    let untested: Vec<&str> = packages
+        .flat_map(|package| package["targets"].as_array().unwrap())
+        .filter(|target| target["doctest"] == false)
+        .filter_map(|target| target["src_path"].as_str()?.strip_suffix("lib.rs"))
+        .collect();
+
+    for file in tracked_files().iter().filter(|file| file.ends_with(".rs")) {
+        let path = repository().join(file);
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let has_example = text.contains("/// ```") || text.contains("//! ```");
+        assert!(
+            !(has_example && untested.iter().any(|source| path.starts_with(source))),
+            "{file} has an example; remove `doctest = false` from its crate"
+        );
+    }
+}
+
 /// nextest selects tiers by name, and cannot see the reason of an `ignore` attribute.
 #[test]
 fn names_of_ignored_tests_match_their_tiers() {
