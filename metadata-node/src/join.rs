@@ -62,9 +62,9 @@ impl JoinHandler for Enrollment {
 
         match self.forward(request).await {
             Some(Ok(Response::Renewed(issued))) => Ok(issued),
-            // Keep the code and the hint, by which a client recognises the leader's final rejection.
+            Some(Err(rejection)) if !rejection.code.is_transient() => Err(rejection),
             Some(Err(error)) => Err(RpcError {
-                reason: format!("forwarded to the leader: {}", error.reason),
+                reason: format!("cannot forward to the leader: {}", error.reason),
                 ..not_leader
             }),
             _ => Err(not_leader),

@@ -503,7 +503,7 @@ fn token_that_lists_only_followers_is_redeemed_once() {
         "user",
         "init",
         "--join",
-        &whole,
+        &partial.to_string(),
         "--dir",
         &cluster.path("again"),
     ]);

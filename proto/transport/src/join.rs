@@ -273,10 +273,15 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
                     asker.sockets.close().await;
                     return Ok(issued);
                 }
-                Err(error) => words.record(&member.name, error),
+                Err(error) => {
+                    // Only the leader validates tokens and names, whichever member responds.
+                    if matches!(error.code, ErrorCode::BadToken | ErrorCode::AlreadyExists) {
+                        words.speaks_for_leader(&member.name);
+                    }
+                    words.record(&member.name, error);
+                }
             }
         }
-        // Only the leader validates tokens. The other nodes can only point to the leader.
         if words.is_final(token.metadata.len()) || words.leader_refused() {
             return Err(words.error().into());
         }

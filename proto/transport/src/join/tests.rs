@@ -98,6 +98,24 @@ async fn the_leaders_word_on_a_token_is_final() {
     assert_eq!(error.reason, expected);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forwarded_rejection_is_final_while_another_member_fails() {
+    let place = TestCluster::new();
+    let follower = place.identity(Role::Metadata, "metadata-1");
+    let isolated = place.identity(Role::Metadata, "metadata-2");
+    let metadata = vec![
+        open(&follower, |_| no(ErrorCode::AlreadyExists, "in use", "")),
+        open(&isolated, |_| no(ErrorCode::NoQuorum, "alone", "")),
+    ];
+
+    let name = NodeName::new("data-1").unwrap();
+    let refused = join(&place.folder("refused"), &token(&follower, metadata), &name).await;
+    let JoinError::Refused(error) = refused.unwrap_err() else {
+        panic!("another error")
+    };
+    assert_eq!(error.code, ErrorCode::AlreadyExists);
+}
+
 #[test]
 fn a_joiner_that_gives_up_names_all() {
     let mut said = MemberErrors::default();
