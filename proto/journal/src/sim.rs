@@ -342,6 +342,19 @@ impl DiskFile for SimFile {
         Ok(())
     }
 
+    /// Reports the first run of readable sectors that hold only zeros.
+    fn next_unwritten(&self, offset: u64) -> Option<Range<u64>> {
+        let world = lock(&self.world);
+        let (sectors, _) = world.files[self.index].volatile.as_chunks::<SECTOR>();
+        let is_unwritten = |number: &usize| {
+            sectors[*number] == [0; SECTOR] && !world.unreadable.contains(&(self.index, *number))
+        };
+
+        let first = ((offset as usize).div_ceil(SECTOR)..sectors.len()).find(is_unwritten)?;
+        let count = (first..sectors.len()).take_while(is_unwritten).count();
+        Some((first * SECTOR) as u64..((first + count) * SECTOR) as u64)
+    }
+
     fn forget_cached(&self, offset: u64, length: u64) {
         let mut world = lock(&self.world);
         let file = &mut world.files[self.index];

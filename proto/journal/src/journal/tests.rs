@@ -122,6 +122,7 @@ fn torn_bytes_on_both_sides_of_an_unwritten_range_are_zeroed() {
     let open = || {
         let options = Options {
             segment_bytes: 64 << 20,
+            max_bytes: 1 << 30,
             ..options()
         };
         Journal::open(disk.clone(), options, |_| Ok(())).unwrap()
@@ -129,9 +130,13 @@ fn torn_bytes_on_both_sides_of_an_unwritten_range_are_zeroed() {
     open().append_and_wait(vec![record(1, 100)]).unwrap();
     let file = disk.open(&crate::format::segment_name(0)).unwrap();
 
-    for torn in [8 << 10, 48 << 20] {
+    let offsets = [8 << 10, 48 << 20];
+    for torn in offsets {
         file.write_at(&[Bytes::from_static(b"torn")], torn).unwrap();
-        drop(open());
+    }
+
+    drop(open());
+    for torn in offsets {
         assert_eq!(file.read_vec(torn, 4).unwrap(), [0; 4], "at {torn}");
     }
 }
