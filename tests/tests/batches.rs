@@ -264,9 +264,6 @@ fn codes<T>(results: &[Result<T, RpcError>]) -> Vec<Option<ErrorCode>> {
 #[ignore = "test-all"]
 async fn nodes_check_every_item_and_every_limit() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    cluster.wait_status("the leader has set the feature level", TIMEOUT, |s| {
-        s["feature_level"] != 0
-    });
     cluster.run(&["bucket", "create", "b"]);
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
     let client = Client::connect(&config).await.unwrap();

@@ -201,7 +201,13 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: 
             cluster.wait_status("all pieces are back", LONG, is_at_rest);
         }
     }
-    cluster.run(&["upgrade", "finalize"]);
+
+    // Every restarted process must first report its release.
+    wait_until("the upgrade is finalized", LONG, || {
+        wmall(&["--config", &cluster.config(), "upgrade", "finalize"])
+            .status
+            .success()
+    });
 }
 
 #[test]

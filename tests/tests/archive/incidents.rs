@@ -196,7 +196,20 @@ impl Net {
         validators
             .iter()
             .for_each(|v| Self::copy(&self.data(v).with_extension("backup"), &self.data(v)));
-        self.each("start", validators);
+
+        let net = self.cluster.path("net");
+        let start = |validator: &str| {
+            let output = wmall(&["devnet", "start", validator, "--dir", &net]);
+            assert!(
+                output.status.success() || self.must_rejoin(validator),
+                "{output:?}"
+            );
+        };
+        std::thread::scope(|scope| {
+            for validator in validators {
+                scope.spawn(|| start(validator));
+            }
+        });
     }
 
     fn back_up_metadata(&self) {
@@ -415,28 +428,23 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.assert_final_blocks_are_readable();
 }
 
-#[test]
-#[ignore = "test-all"]
-fn rolled_back_validator_that_did_not_sign_the_archive_rejoins_by_its_remedy() {
-    let mut net = Net::up(1, &["--data", "3"]);
-    net.grow_past(0);
-    net.back_up_validators();
-
+/// Stops a validator that signed the change to the current view, but no certificate in the archive.
+/// Returns `None`, with all validators running, if a timeout has changed the view again.
+fn stop_a_signer_of_the_view(net: &mut Net) -> Option<&'static str> {
     // Replacing the primary needs a signed view change from each of the others.
-    let (replaced, view) = primary(&net.cluster);
+    let (replaced, _) = primary(&net.cluster);
     net.cluster.devnet("kill", &replaced, &[]);
     net.pay();
+    let (current, view) = primary(&net.cluster);
     net.cluster.devnet("start", &replaced, &[]);
-    net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() > Some(view));
+    net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() >= Some(view));
     net.wait_archived();
 
     // One of them misses the next checkpoint, whose certificate replaces the earlier ones.
-    let (current, _) = primary(&net.cluster);
-    let stale = VALIDATORS
+    let signer = VALIDATORS
         .into_iter()
-        .find(|name| **name != replaced && **name != current)
-        .unwrap();
-    net.cluster.devnet("stop", stale, &[]);
+        .find(|name| **name != replaced && **name != current)?;
+    net.cluster.devnet("stop", signer, &[]);
     net.pay();
     wait_until("only the last certificate is archived", LONG, || {
         let certificates = files(&net.cluster, &net.short, Kind::Checkpoint);
@@ -444,10 +452,30 @@ fn rolled_back_validator_that_did_not_sign_the_archive_rejoins_by_its_remedy() {
             .first()
             .is_some_and(|first| first.last.0 >= net.top())
     });
-    net.cluster.devnet("start", stale, &[]);
+
+    if status(&net.cluster)["view"] == view {
+        return Some(signer);
+    }
+    net.cluster.devnet("start", signer, &[]);
+    net.wait_all(|v| v["state"] == "active");
+    None
+}
+
+#[test]
+#[ignore = "test-all"]
+fn rolled_back_validator_that_did_not_sign_the_archive_rejoins_by_its_remedy() {
+    let mut net = Net::up(1, &["--data", "3"]);
+    net.grow_past(0);
+    net.back_up_validators();
+
+    let stale = (0..3)
+        .find_map(|_| stop_a_signer_of_the_view(&mut net))
+        .unwrap();
 
     net.roll_back(&[stale]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
+    assert_eq!(said(&net.cluster, stale, "error[unsafe]"), 1);
+
     net.grow_past(net.top());
     net.assert_final_blocks_are_readable();
 }
