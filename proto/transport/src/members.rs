@@ -189,10 +189,18 @@ impl Members {
     /// Replaces the known members with those from the cluster map. Ignores an empty list.
     pub fn learn(&self, members: &[MetadataAddress]) {
         let members = targets(members);
-        if !members.is_empty() && members != self.known().targets {
-            *self.known.write().unwrap_or_else(PoisonError::into_inner) =
-                Arc::new(KnownMembers::new(members));
+        if members.is_empty() || members == self.known().targets {
+            return;
         }
+
+        // The leader's index may change. The member that takes its place in the list may be dead.
+        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let last = self.leader.load(Ordering::Relaxed) % known.targets.len().max(1);
+        let leader = known.targets.get(last).map(|target| &target.node);
+        if let Some(at) = members.iter().position(|new| Some(&new.node) == leader) {
+            self.leader.store(at, Ordering::Relaxed);
+        }
+        *known = Arc::new(KnownMembers::new(members));
     }
 
     /// Compares the configured seeds with a fresh member list, and warns about unknown names and wrong

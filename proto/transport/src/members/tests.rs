@@ -339,3 +339,19 @@ async fn dials_host_names_and_both_address_families() {
     assert_eq!(error.code, ErrorCode::Unreachable);
     assert!(error.reason.contains("no-such-host.invalid"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_is_remembered_when_the_member_list_is_reordered() {
+    let place = TestCluster::new();
+    let identity = |name| place.identity(Role::Metadata, name);
+    let other = serve(&identity("metadata-1"), follower("metadata-2"));
+    let leader = serve(
+        &identity("metadata-2"),
+        FixedResponder::new(Ok(Response::Done)),
+    );
+    let members = asker(&place, &[other.clone(), leader.clone()]);
+    members.call(&STATUS).await.unwrap();
+
+    members.learn(&[leader, other]);
+    assert_eq!(members.call_once(&STATUS, LONG).await, Ok(Response::Done));
+}
