@@ -1,7 +1,7 @@
 # Checks the alerts that take a day to fire or clear. Evaluating every rule each minute would be slow.
 rule_files:
   - wmall.rules.yml
-evaluation_interval: 20m
+evaluation_interval: 5m
 tests:
   - name: WmallVersionSkew
     interval: 1m
@@ -14,7 +14,7 @@ tests:
         values: _x10 1x1600
     promql_expr_test:
       - expr: count(ALERTS{alertname="WmallVersionSkew",alertstate="firing"}) or vector(0)
-        eval_time: 0m
+        eval_time: 5m
         exp_samples: [{ labels: '{}', value: 0 }]
       - expr: count(ALERTS{alertname="WmallVersionSkew",alertstate="firing"}) or vector(0)
         eval_time: 1600m
@@ -29,7 +29,7 @@ tests:
         values: 0x9 1x1500
     promql_expr_test:
       - expr: count(ALERTS{alertname="WmallRot",alertstate="firing"}) or vector(0)
-        eval_time: 0m
+        eval_time: 5m
         exp_samples: [{ labels: '{}', value: 0 }]
       - expr: count(ALERTS{alertname="WmallRot",alertstate="firing"}) or vector(0)
         eval_time: 20m
