@@ -65,8 +65,8 @@ pub struct Members {
     seeds: Vec<Target>,
     seeds_compared: Once,
     known: RwLock<Arc<KnownMembers>>,
-    /// Index of the last known leader in `targets`, or of the follower that forwards to it.
-    leader: AtomicUsize,
+    /// The last known leader, or the follower that forwards to it.
+    leader: Mutex<Option<NodeName>>,
     routing: Mutex<Routing>,
     next: AtomicUsize,
 }
@@ -112,6 +112,10 @@ impl Members {
         self.routing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn leader(&self) -> MutexGuard<'_, Option<NodeName>> {
+        self.leader.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn route_at(&self, member: &Target) -> Route {
         if self.routing().through.as_ref() == Some(&member.node) {
             Route::ToLeader
@@ -155,7 +159,7 @@ impl Members {
 
     /// Returns the member with which a round starts.
     async fn first(&self, members: &[Target], request: &Request, deadline: Instant) -> usize {
-        let last = self.leader.load(Ordering::Relaxed) % members.len();
+        let last = index_or_first(members, self.leader().as_ref());
         // A near member that is cut off from the leader would serve an outdated map without an error.
         let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
         if self.routing().expires.is_none_or(is_due) {
@@ -193,13 +197,7 @@ impl Members {
             return;
         }
 
-        // The leader's index may change. The member that takes its place in the list may be dead.
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        let last = self.leader.load(Ordering::Relaxed) % known.targets.len().max(1);
-        let leader = known.targets.get(last).map(|target| &target.node);
-        if let Some(at) = members.iter().position(|new| Some(&new.node) == leader) {
-            self.leader.store(at, Ordering::Relaxed);
-        }
         *known = Arc::new(KnownMembers::new(members));
     }
 
@@ -279,24 +277,20 @@ impl Members {
         timeout: Duration,
     ) -> Result<Response, RpcError> {
         let known = self.known();
-        let at = self.leader.load(Ordering::Relaxed) % known.targets.len();
+        let at = index_or_first(&known.targets, self.leader().as_ref());
         let member = &known.targets[at];
         let answer = self
             .ask(self.route_at(member), member, request, timeout)
             .await
             .map(|reply| reply.response);
-        answer.inspect_err(|error| self.skip_if_timed_out(error, at, known.targets.len()))
+        answer.inspect_err(|error| self.skip_if_timed_out(error, at, &known.targets))
     }
 
     /// After a timeout at the presumed leader, makes the next call start with a different member.
-    fn skip_if_timed_out(&self, error: &RpcError, at: usize, members: usize) {
-        if error.code == ErrorCode::Timeout {
-            let _ = self.leader.compare_exchange(
-                at,
-                (at + 1) % members,
-                Ordering::Relaxed,
-                Ordering::Relaxed,
-            );
+    fn skip_if_timed_out(&self, error: &RpcError, at: usize, members: &[Target]) {
+        let mut leader = self.leader();
+        if error.code == ErrorCode::Timeout && index_or_first(members, leader.as_ref()) == at {
+            *leader = Some(members[(at + 1) % members.len()].node.clone());
         }
     }
 
@@ -466,7 +460,7 @@ impl Members {
             };
             let answer = self.ask(route, &member, request, time).await;
             if !answer.as_ref().is_err_and(|error| error.code.is_own_view()) {
-                self.leader.store(at, Ordering::Relaxed);
+                *self.leader() = Some(member.node.clone());
                 if forwarder == Some(at) {
                     self.routing().through = Some(member.node.clone());
                 }
@@ -478,7 +472,7 @@ impl Members {
                 }
                 Err(error) => error,
             };
-            self.skip_if_timed_out(&error, at, members.len());
+            self.skip_if_timed_out(&error, at, &members);
             if route == Route::ToLeader {
                 said.speaks_for_leader(&member.node);
             } else if matches!(error.code, ErrorCode::Timeout | ErrorCode::NoQuorum) {
@@ -546,6 +540,13 @@ fn targets(members: &[MetadataAddress]) -> Vec<Target> {
         .iter()
         .map(|m| Target::metadata(&m.name, &m.address))
         .collect()
+}
+
+fn index_or_first(members: &[Target], name: Option<&NodeName>) -> usize {
+    members
+        .iter()
+        .position(|member| Some(&member.node) == name)
+        .unwrap_or(0)
 }
 
 fn left(deadline: Instant) -> Duration {
