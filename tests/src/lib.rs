@@ -169,7 +169,8 @@ impl Cluster {
     }
 
     /// Starts a cluster with extra options for `wmall devnet up`. Unless they include `--scheme`, a `3x` pool
-    /// is created if there are at least three data nodes.
+    /// is created if there are at least three data nodes. Unless they include `--pgs`, it has 64
+    /// placement groups, because grading and comparing each group costs CPU time.
     pub fn up_with(options: &[&str]) -> Self {
         Self::up_in(&[], options)
     }
@@ -183,6 +184,9 @@ impl Cluster {
         let mut options = options.to_vec();
         if !options.contains(&"--scheme") && data.unwrap_or(5) >= 3 {
             options.extend(["--scheme", "3x"]);
+        }
+        if !options.contains(&"--pgs") {
+            options.extend(["--pgs", "64"]);
         }
         Self::up_exactly(environment, &options)
     }

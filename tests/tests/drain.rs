@@ -85,7 +85,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
 #[test]
 #[ignore = "test-all"]
 fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "3"]);
     cluster.put(&cluster.write("in", b"x"), &[]);
     let dry = cluster.assert_refused(&["node", "drain", "data-1", "--dry-run"], 5, "unsafe");
     assert!(
@@ -102,7 +102,16 @@ fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
 #[test]
 #[ignore = "test-all"]
 fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--zones", "3"]);
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "4",
+        "--zones",
+        "3",
+    ]);
     cluster.put(
         &cluster.write("in", &bytes(1, 1 << 20)),
         &["--chunk-size", "64K"],

@@ -54,7 +54,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
     cluster.devnet("start", "data-2", &[]);
     // Its share among five nodes is 154 slots, and balancing stops within about 5% of that.
     cluster.wait_status("it is used again", LONG, |s| {
-        slots(s, "data-2") >= 144 && all_stable(s)
+        slots(s, "data-2") >= 145 && all_stable(s)
     });
     cluster.assert_deep(&files);
 }
@@ -62,7 +62,16 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
 #[test]
 #[ignore = "test-all"]
 fn a_node_that_is_back_within_the_grace_moves_nothing() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "60s"]);
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "5",
+        "--down-grace",
+        "60s",
+    ]);
     put_files(&cluster);
     let before = cluster.json(&["status"]);
     let shares =

@@ -64,7 +64,7 @@ fn is_healthy(cluster: &Cluster) -> bool {
 #[test]
 #[ignore = "test-all"]
 fn broken_promises_are_named_until_they_hold_again() {
-    let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
+    let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "3", "--data", "4"]);
     let backups = cluster.path("backups");
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
     wait_until("it is healthy", LONG, || is_healthy(&cluster));

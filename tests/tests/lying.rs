@@ -177,7 +177,7 @@ fn shards_that_were_promised_and_never_stored_are_missed_without_being_read() {
 #[test]
 #[ignore = "test-all"]
 fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5"]);
+    let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "5"]);
     let config = cluster.node_config("data-3");
     let text = std::fs::read_to_string(&config).unwrap();
     let mut changed: toml::Table = text.parse().unwrap();

@@ -145,7 +145,16 @@ fn assert_follows(following: &mut Child) {
 #[test]
 #[ignore = "test-all: needs script"]
 fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--disk-bytes", "512M"]);
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "4",
+        "--disk-bytes",
+        "512M",
+    ]);
     let files = put_some(&cluster);
     let other = cluster.folder().join("second");
     cluster.add_disk("data-1", "disk-2", &other, 512 << 20);
@@ -281,7 +290,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
 #[test]
 #[ignore = "test-all"]
 fn a_layout_is_staged_shown_and_applied_by_its_version() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5"]);
+    let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "5"]);
     put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     cluster.assert_refused(
@@ -360,7 +369,16 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
 #[test]
 #[ignore = "test-all"]
 fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "4s"]);
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "5",
+        "--down-grace",
+        "4s",
+    ]);
     put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     cluster.run(&["node", "maintenance", "data-2", "--for", "10min"]);
@@ -412,7 +430,16 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
 #[test]
 #[ignore = "test-all"]
 fn grades_are_told_for_every_place() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--down-grace", "60s"]);
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "3",
+        "--down-grace",
+        "60s",
+    ]);
     let files = put_some(&cluster);
     let file = cluster.json(&["file", "show", &files[0].0]);
     assert_eq!(
@@ -476,7 +503,16 @@ fn grades_are_told_for_every_place() {
 #[test]
 #[ignore = "test-all"]
 fn a_forecast_is_made_from_what_was_stored() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--disk-bytes", "1G"]);
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "3",
+        "--disk-bytes",
+        "1G",
+    ]);
     assert_eq!(cluster.json(&["capacity", "forecast"]), Value::Null);
     cluster.reconfigure("metadata-1", |config| {
         config.insert("usage_sample_every".into(), "200ms".into());

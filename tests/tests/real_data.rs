@@ -19,7 +19,7 @@ fn real_files_come_back_identical() {
         .collect();
     files.sort();
     assert!(!files.is_empty(), "{} holds no files", folder.display());
-    let cluster = Cluster::up_with(&["--validators", "4"]);
+    let cluster = Cluster::up_with(&["--pgs", "1024", "--validators", "4"]);
     cluster.run(&["bucket", "create", "real"]);
     let mut stored = Vec::new();
     for file in &files {
