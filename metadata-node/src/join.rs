@@ -80,7 +80,7 @@ fn bad_token(why: String) -> RpcError {
 impl Enrollment {
     /// Returns the leader's response, or `None` if there is no leader that accepts forwarded requests.
     async fn forward(&self, request: JoinRequest) -> Option<Result<Response, RpcError>> {
-        if self.state.counters().1.feature_level < FORWARDED_JOINS {
+        if self.state.feature_level() < FORWARDED_JOINS {
             return None;
         }
         let leader = leader(&self.raft)?;

@@ -27,6 +27,16 @@ impl Cluster {
             .unwrap()
     }
 
+    /// Raises the feature level, once every restarted process has reported its release.
+    pub fn finalize_upgrade(&self) {
+        let limit = std::time::Duration::from_secs(180);
+        crate::wait_until("the upgrade is finalized", limit, || {
+            wmall(&["--config", &self.config(), "upgrade", "finalize"])
+                .status
+                .success()
+        });
+    }
+
     /// Returns the names of all nodes, metadata nodes first.
     pub fn nodes(&self) -> Vec<String> {
         self.processes()

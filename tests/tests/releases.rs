@@ -182,12 +182,7 @@ fn upgrade_to(cluster: &Cluster, protocol: u16) {
 
 /// Raises the feature level and the protocol to the newest, from a chain that runs `protocol`.
 fn upgrade_from(cluster: &Cluster, protocol: u16) {
-    // Every restarted process must first report its release.
-    wait_until("the upgrade is finalized", LONG, || {
-        wmall(&["--config", &cluster.config(), "upgrade", "finalize"])
-            .status
-            .success()
-    });
+    cluster.finalize_upgrade();
 
     wait_for_protocol(cluster, protocol);
     for next in protocol + 1..=NEWEST_PROTOCOL {

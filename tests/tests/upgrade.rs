@@ -203,11 +203,7 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: 
     }
 
     // Every restarted process must first report its release.
-    wait_until("the upgrade is finalized", LONG, || {
-        wmall(&["--config", &cluster.config(), "upgrade", "finalize"])
-            .status
-            .success()
-    });
+    cluster.finalize_upgrade();
 }
 
 #[test]

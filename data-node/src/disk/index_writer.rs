@@ -95,7 +95,7 @@ struct Replies {
 
 /// Returns whether the disk reports missing pieces. False only when a test injects the `false_receipts`
 /// fault.
-fn is_honest() -> bool {
+pub(crate) fn is_honest() -> bool {
     #[cfg(feature = "testing")]
     let honest = !crate::injected::active().false_receipts;
     #[cfg(not(feature = "testing"))]

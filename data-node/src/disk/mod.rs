@@ -18,6 +18,7 @@ mod testing;
 
 pub(crate) use error::{DiskError, starved};
 pub(crate) use index::{PieceLocation, PieceState};
+pub(crate) use index_writer::is_honest;
 pub(crate) use known_folders::KnownFolders;
 pub(crate) use piece::PieceHeader;
 pub(crate) use store::{

@@ -98,9 +98,7 @@ impl Pass {
 impl Ranges {
     /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
-        // A node that lies about its pieces does not report that they are missing.
-        #[cfg(feature = "testing")]
-        if crate::injected::active().false_receipts {
+        if !crate::disk::is_honest() {
             return;
         }
 

@@ -84,10 +84,7 @@ impl Net {
         {
             eprintln!("{validator} has found a vote that its log lacks");
             wait_until("the validator exits", LONG, || {
-                let processes = self.cluster.processes();
-                processes
-                    .iter()
-                    .any(|node| node["name"] == *validator && node["running"] == false)
+                self.cluster.process(validator)["running"] == false
             });
 
             let config = self.cluster.node_config(validator).display().to_string();

@@ -82,7 +82,7 @@ fn golden_chains_replay_to_the_same_checkpoints() {
     );
 }
 
-/// Regenerates the golden chain. A version that needs this can no longer follow any existing chain.
+/// Generates the golden chain. `save` does not overwrite a recorded file.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
 fn manual_make_the_golden_chain() {
@@ -231,7 +231,7 @@ fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
     std::fs::write(folder.join(digests), checkpoints.join("\n") + "\n").unwrap();
 }
 
-/// Regenerates the second chain, which covers scheduled transfers, all nonce lanes, address changes and
+/// Generates the second chain, which covers scheduled transfers, all nonce lanes, address changes and
 /// evidence.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
@@ -308,7 +308,7 @@ fn manual_make_the_golden_chain_of_acts() {
     );
 }
 
-/// Regenerates the chain that is upgraded to protocol 2, and then uses each of its actions.
+/// Generates the chain that is upgraded to protocol 2, and then uses each of its actions.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
 fn manual_make_the_golden_chain_of_protocol_2() {

@@ -1,0 +1,509 @@
+//! Checks the dependencies between crates, and the imports between modules.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
+
+use serde_json::Value;
+use wmall_tests::{imports, repository};
+
+/// The permitted dependencies of each workspace crate. Dependencies point only to lower layers.
+const EDGES: &[(&str, &[&str])] = &[
+    ("wmall-proto", &[]),
+    ("wmall-manifest", &["wmall-proto"]),
+    ("wmall-kv", &[]),
+    ("wmall-placement", &["wmall-proto"]),
+    ("wmall-pages", &[]),
+    ("wmall-dashboard", &["wmall-proto", "wmall-pages"]),
+    (
+        "wmall-state",
+        &[
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-manifest",
+            "wmall-placement",
+        ],
+    ),
+    ("wmall-rbft", &[]),
+    ("wmall-ledger", &["wmall-rbft"]),
+    ("wmall-proofs", &[]),
+    ("wmall-wasm", &[]),
+    (
+        "wmall-chain-runtime",
+        &["wmall-ledger", "wmall-proofs", "wmall-rbft", "wmall-wasm"],
+    ),
+    (
+        "wmall-archive",
+        &["wmall-proto", "wmall-ledger", "wmall-rbft"],
+    ),
+    ("wmall-rbft-sim", &["wmall-rbft"]),
+    ("wmall-journal", &[]),
+    ("wmall-traces", &[]),
+    ("wmall-tasks", &[]),
+    (
+        "wmall-transport",
+        &["wmall-tasks", "wmall-proto", "wmall-traces"],
+    ),
+    ("wmall-base", &["wmall-proto"]),
+    (
+        "wmall-runtime",
+        &[
+            "wmall-tasks",
+            "wmall-base",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-journal",
+            "wmall-traces",
+        ],
+    ),
+    (
+        "wmall-metadata-node",
+        &[
+            "wmall-tasks",
+            "wmall-client-light",
+            "wmall-client-store",
+            "wmall-dashboard",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-manifest",
+            "wmall-journal",
+            "wmall-transport",
+            "wmall-runtime",
+            "wmall-traces",
+            "wmall-placement",
+            "wmall-state",
+        ],
+    ),
+    (
+        "wmall-data-node",
+        &[
+            "wmall-tasks",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-manifest",
+            "wmall-journal",
+            "wmall-transport",
+            "wmall-traces",
+            "wmall-runtime",
+        ],
+    ),
+    (
+        "wmall-chain-api",
+        &["wmall-ledger", "wmall-chain-runtime", "wmall-chain-base"],
+    ),
+    (
+        "wmall-chain",
+        &[
+            "wmall-tasks",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-journal",
+            "wmall-runtime",
+            "wmall-traces",
+            "wmall-transport",
+            "wmall-rbft",
+            "wmall-ledger",
+            "wmall-chain-runtime",
+            "wmall-chain-api",
+            "wmall-archive",
+            "wmall-client-store",
+            "wmall-manifest",
+        ],
+    ),
+    (
+        "wmall-chain-base",
+        &["wmall-proto", "wmall-base", "wmall-rbft", "wmall-ledger"],
+    ),
+    (
+        "wmall-client-store",
+        &[
+            "wmall-tasks",
+            "wmall-proto",
+            "wmall-base",
+            "wmall-manifest",
+            "wmall-transport",
+            "wmall-rbft",
+            "wmall-ledger",
+            "wmall-proofs",
+            "wmall-chain-base",
+        ],
+    ),
+    (
+        "wmall-client-light",
+        &[
+            "wmall-proto",
+            "wmall-base",
+            "wmall-rbft",
+            "wmall-ledger",
+            "wmall-archive",
+            "wmall-chain-base",
+        ],
+    ),
+    (
+        "wmall-client-chain",
+        &[
+            "wmall-proto",
+            "wmall-base",
+            "wmall-rbft",
+            "wmall-ledger",
+            "wmall-archive",
+            "wmall-proofs",
+            "wmall-chain-base",
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client-light",
+            "wmall-client-store",
+        ],
+    ),
+    (
+        "wmall-codegen",
+        &["wmall-chain-api", "wmall-chain-runtime", "wmall-ledger"],
+    ),
+    (
+        "wmall-client",
+        &["wmall-client-chain", "wmall-client-store"],
+    ),
+    (
+        "wmall-gateway",
+        &[
+            "wmall-tasks",
+            "wmall-proto",
+            "wmall-manifest",
+            "wmall-client-store",
+            "wmall-transport",
+            "wmall-runtime",
+        ],
+    ),
+    (
+        "wmall-till",
+        &[
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-runtime",
+        ],
+    ),
+    (
+        "wmall-explorer",
+        &[
+            "wmall-tasks",
+            "wmall-archive",
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-pages",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-rbft",
+            "wmall-runtime",
+            "wmall-till",
+            "wmall-mail",
+            "wmall-data",
+        ],
+    ),
+    (
+        "wmall-mirror",
+        &[
+            "wmall-archive",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-manifest",
+            "wmall-client-store",
+            "wmall-runtime",
+        ],
+    ),
+    (
+        "wmall-evm",
+        &[
+            "wmall-chain-api",
+            "wmall-chain-base",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-runtime",
+        ],
+    ),
+    (
+        "wmall-mail",
+        &[
+            "wmall-base",
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-rbft",
+        ],
+    ),
+    (
+        "wmall-data",
+        &[
+            "wmall-base",
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-proto",
+        ],
+    ),
+    ("wmall-devnet", &["*"]),
+    ("wmall-cli", &["*"]),
+    ("wmall-tests", &["*"]),
+    ("wmall-fuzz", &["*"]),
+    ("wmall-benches", &["*"]),
+];
+
+/// Crates that contain only pure logic. They must not depend, even indirectly, on any crate in `IMPURE`.
+const PURE: &[&str] = &[
+    "wmall-wasm",
+    "wmall-proto",
+    "wmall-kv",
+    "wmall-manifest",
+    "wmall-placement",
+    "wmall-dashboard",
+    "wmall-pages",
+    "wmall-state",
+    "wmall-rbft",
+    "wmall-ledger",
+    "wmall-chain-runtime",
+    "wmall-proofs",
+    "wmall-archive",
+];
+const IMPURE: &[&str] = &[
+    "tokio",
+    "quinn",
+    "sled",
+    "lsm-tree",
+    "prometheus",
+    "openraft",
+    "rand",
+];
+
+/// Returns the output of `cargo metadata` for the host platform only, since a fresh machine has not fetched
+/// the crates of other platforms.
+pub(super) fn metadata() -> Value {
+    let version = Command::new(env!("CARGO")).arg("-vV").output().unwrap();
+    let version = String::from_utf8(version.stdout).unwrap();
+    let host = version
+        .lines()
+        .find_map(|line| line.strip_prefix("host: "))
+        .unwrap();
+    let output = Command::new(env!("CARGO"))
+        .args([
+            "metadata",
+            "--format-version",
+            "1",
+            "--locked",
+            "--offline",
+            "--filter-platform",
+            host,
+        ])
+        .current_dir(repository())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Returns the normal (not dev or build) dependencies of every package, by package ID.
+fn normal_dependencies(metadata: &Value) -> BTreeMap<String, Vec<String>> {
+    let nodes = metadata["resolve"]["nodes"].as_array().unwrap();
+    let normal = |dep: &&Value| {
+        dep["dep_kinds"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|k| k["kind"].is_null())
+    };
+    let of = |node: &Value| {
+        let deps = node["deps"].as_array().unwrap().iter().filter(normal);
+        let ids = deps
+            .map(|d| d["pkg"].as_str().unwrap().to_string())
+            .collect();
+        (node["id"].as_str().unwrap().to_string(), ids)
+    };
+    nodes.iter().map(of).collect()
+}
+
+fn names(metadata: &Value) -> BTreeMap<String, String> {
+    let packages = metadata["packages"].as_array().unwrap();
+    let pair = |p: &Value| {
+        (
+            p["id"].as_str().unwrap().to_string(),
+            p["name"].as_str().unwrap().to_string(),
+        )
+    };
+    packages.iter().map(pair).collect()
+}
+
+#[test]
+fn imports_go_downward_only() {
+    let metadata = metadata();
+    let (names, dependencies) = (names(&metadata), normal_dependencies(&metadata));
+    let table: BTreeMap<&str, &[&str]> = EDGES.iter().copied().collect();
+    for member in metadata["workspace_members"].as_array().unwrap() {
+        let id = member.as_str().unwrap();
+        let name = names[id].as_str();
+        let allowed = table
+            .get(name)
+            .unwrap_or_else(|| panic!("{name} is not in the table of edges"));
+        for dependency in &dependencies[id] {
+            let other = names[dependency].as_str();
+            let fine =
+                !other.starts_with("wmall-") || allowed.contains(&other) || allowed.contains(&"*");
+            assert!(fine, "{name} must not import {other}");
+        }
+        let used: BTreeSet<&str> = dependencies[id]
+            .iter()
+            .map(|other| names[other].as_str())
+            .collect();
+        let idle = allowed
+            .iter()
+            .find(|other| **other != "*" && !used.contains(*other));
+        assert_eq!(
+            idle, None,
+            "{name} is permitted an import that it does not need"
+        );
+    }
+}
+
+#[test]
+fn pure_crates_see_nothing_impure() {
+    let metadata = metadata();
+    let (names, dependencies) = (names(&metadata), normal_dependencies(&metadata));
+    for pure in PURE {
+        let start = names
+            .iter()
+            .find(|(_, n)| n == pure)
+            .map(|(id, _)| id.clone())
+            .unwrap();
+        let (mut seen, mut todo) = (BTreeSet::new(), vec![start]);
+        while let Some(id) = todo.pop() {
+            // That library draws random numbers to make proofs, which execution never does.
+            if seen.insert(id.clone()) && names[&id] != "zkryptium" {
+                let name = names[&id].as_str();
+                assert!(!IMPURE.contains(&name), "{pure} depends on {name}");
+                todo.extend(dependencies[&id].iter().cloned());
+            }
+        }
+    }
+}
+
+/// Returns the crates that these options of Cargo select, each as `NAME VERSION FEATURES`. `cargo metadata` cannot tell,
+/// because it unifies features across the workspace.
+fn tree(options: &str) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .args([
+            "tree",
+            "--locked",
+            "--offline",
+            "--prefix",
+            "none",
+            "--format",
+            "{p} {f}",
+        ])
+        .args(options.split(' '))
+        .current_dir(repository())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8(output.stdout)
+        .unwrap()
+        .lines()
+        .map(|line| line.replace(" (*)", ""))
+        .collect()
+}
+
+fn built_for(package: &str) -> BTreeSet<String> {
+    tree(&format!("-e normal -p {package}"))
+        .iter()
+        .filter_map(|line| Some(line.split_once(' ')?.0.into()))
+        .collect()
+}
+
+#[test]
+fn storage_servers_do_not_build_the_chains_modules() {
+    for server in ["wmall-metadata-node", "wmall-data-node", "wmall-gateway"] {
+        assert!(
+            !built_for(server).contains("wmall-chain-runtime"),
+            "{server}"
+        );
+    }
+    assert!(built_for("wmall-chain").contains("wmall-chain-runtime"));
+}
+
+/// Otherwise `make demo` and `make test` would each compile their own copies of a crate.
+#[test]
+fn the_demo_builds_with_the_features_of_the_tests() {
+    let all = tree("--workspace");
+    let programs = tree("--workspace -e no-dev");
+    let differing = Vec::from_iter(programs.difference(&all));
+    assert!(
+        differing.is_empty(),
+        "enable the missing features in tests/Cargo.toml: {differing:#?}"
+    );
+}
+
+#[test]
+fn the_sdk_builds_no_server_code() {
+    let crates = built_for("wmall-client");
+    assert!(crates.contains("quinn"));
+    let servers = [
+        "wmall-runtime",
+        "wmall-journal",
+        "sled",
+        "lsm-tree",
+        "axum",
+        "hyper",
+        "jsonrpsee-server",
+        "prometheus",
+    ];
+    assert_eq!(
+        servers.into_iter().find(|name| crates.contains(*name)),
+        None
+    );
+}
+
+/// Module imports must have no cycles.
+#[test]
+fn no_modules_import_each_other() {
+    let metadata = metadata();
+    for package in metadata["packages"].as_array().unwrap() {
+        let (name, manifest) = (
+            package["name"].as_str().unwrap(),
+            package["manifest_path"].as_str().unwrap(),
+        );
+        // Test-only packages are exempt.
+        if !name.starts_with("wmall-")
+            || ["wmall-tests", "wmall-benches", "wmall-rbft-sim"].contains(&name)
+        {
+            continue;
+        }
+        let graph = imports::graph(&std::path::Path::new(manifest).with_file_name("src"));
+        assert_eq!(imports::circles(&graph), [], "{name}");
+    }
+}
+
+#[test]
+fn the_ledgers_framework_imports_no_module() {
+    let mut graph = imports::graph(&repository().join("chain/runtime/src"));
+    graph.retain(|file, _| file.starts_with("framework"));
+    assert!(graph.contains_key("framework::registry"));
+    assert!(
+        graph
+            .values()
+            .flatten()
+            .all(|imported| imported.starts_with("framework")),
+        "{graph:?}"
+    );
+}
