@@ -506,6 +506,8 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
         "1",
         "--scheme",
         "1x",
+        "--pgs",
+        "1024",
         "--disk-bytes",
         "256M",
     ]);

@@ -3,7 +3,6 @@
 #[path = "repository/dependencies.rs"]
 mod dependencies;
 
-use std::collections::BTreeSet;
 use std::process::Command;
 
 use wmall_tests::repository;

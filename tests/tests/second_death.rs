@@ -72,6 +72,8 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         "4",
         "--down-grace",
         "4s",
+        "--pgs",
+        "1024",
     ];
     let cluster = Cluster::up_with(&options);
     cluster.limit_moves("metadata-1", 2);
