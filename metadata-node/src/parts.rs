@@ -286,7 +286,8 @@ impl Parts {
                 self.liveness.clone(),
                 self.config.raw.identity_dir.clone(),
                 self.config.raw.upload_grace_ms,
-            ),
+            )
+            .into(),
             state,
         }
     }

@@ -53,6 +53,7 @@ impl Attributes {
 
 /// What a committed file becomes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[allow(clippy::manual_non_exhaustive, reason = "the hidden variants are used")]
 pub enum Purpose {
     /// The object.
     Object,
@@ -67,6 +68,14 @@ pub enum Purpose {
         /// The job that counts the move. `None` for a lifecycle rule.
         job: Option<u64>,
     },
+    /// A mirror's copy of a version.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Copy { origin: u64, has_attributes: bool },
+    /// New pieces of a file that the pool already lists. No object changes.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Repair,
 }
 
 /// An unfinished multipart upload, in a listing.

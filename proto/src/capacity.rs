@@ -117,6 +117,48 @@ impl CapacityReport {
     /// Ratio that is reported when there is no usable capacity.
     pub const NO_ROOM_PPM: u64 = 1_000_000_000;
 
+    /// Returns the ratio after `bytes` more are written.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn ratio_with(&self, bytes: u64) -> u64 {
+        self.ratio_ppm.saturating_add(self.share_ppm(bytes))
+    }
+
+    /// Returns the share of the usable capacity that `bytes` take.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn share_ppm(&self, bytes: u64) -> u64 {
+        let share = u128::from(bytes) * 1_000_000 / u128::from(self.total_bytes.max(1));
+        share.min(Self::NO_ROOM_PPM.into()) as u64
+    }
+
+    /// Returns the ratio up to which moves between pools may fill the cluster.
+    ///
+    /// That is just below the danger level. In a fuller cluster, a move that saves space may take a
+    /// quarter of the room that is left until writes stop. `released_bytes` await deletion.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn move_ceiling_ppm(&self, saves_space: bool, released_bytes: u64) -> u64 {
+        const USUAL_PPM: u64 = CapacityLevel::DANGER_PPM - 10_000;
+        if !saves_space {
+            return USUAL_PPM;
+        }
+
+        let live = self.share_ppm(
+            self.needed_bytes
+                .saturating_sub(self.dead_bytes + released_bytes),
+        );
+        let stops = [
+            CapacityLevel::WRITES_STOP_PPM,
+            CapacityLevel::LEDGER_STOPS_PPM,
+        ];
+        let stop = stops
+            .into_iter()
+            .find(|stop| live < *stop)
+            .unwrap_or(1_000_000);
+        USUAL_PPM.max(live + stop.saturating_sub(live) / 4)
+    }
+
     /// Returns the completeness ratio in everyday words, such as `1% full`.
     pub fn fullness(&self) -> String {
         if self.ratio_ppm >= Self::NO_ROOM_PPM {

@@ -103,6 +103,17 @@ pub enum EventKind {
         /// Why the disk was quarantined.
         why: String,
     },
+    /// A lifecycle rule removed objects, versions, delete markers or unfinished uploads.
+    ObjectsExpired {
+        /// Name of their bucket.
+        bucket: String,
+        /// Id of the rule.
+        rule: String,
+        /// How many the rule removed.
+        objects: u64,
+        /// Their size in bytes.
+        bytes: u64,
+    },
 }
 
 impl EventKind {
@@ -121,6 +132,7 @@ impl EventKind {
             Self::RepairResumed => "repair_resumed",
             Self::JobDone { .. } => "job_done",
             Self::DiskQuarantined { .. } => "disk_quarantined",
+            Self::ObjectsExpired { .. } => "objects_expired",
         }
     }
 }
@@ -179,6 +191,15 @@ impl fmt::Display for EventKind {
                     "{disks} of {of} disks in use became unresponsive at the same time; repairs are halted"
                 )
             }
+            Self::ObjectsExpired {
+                bucket,
+                rule,
+                objects,
+                bytes,
+            } => write!(
+                f,
+                "rule {rule:?} of bucket {bucket} expired {objects} object(s) with {bytes} bytes"
+            ),
             Self::RepairResumed => f.write_str("repairs resumed"),
             Self::JobDone { job, what } => write!(f, "job {job} is done: {what} is empty"),
             Self::DiskQuarantined { disk, why } => {

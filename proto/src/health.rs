@@ -129,7 +129,7 @@ pub fn access_health(is_held: bool) -> Vec<Finding> {
             what:
                 "gateways reject all access keys and public access, because the restore may have revived some"
                     .into(),
-            advice: "review them with `wmall meta allow-access --dry-run`, then run it without that flag",
+            advice: "check them with `wmall meta review`, then run `wmall meta allow-access`",
             muted: false,
         }
     }))

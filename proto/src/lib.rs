@@ -17,6 +17,8 @@ pub mod challenge;
 pub mod chunk;
 pub mod clock;
 pub mod codec;
+#[doc(hidden)]
+pub mod copies;
 pub mod durability;
 pub mod error;
 pub mod event;

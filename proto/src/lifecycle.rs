@@ -63,6 +63,18 @@ impl std::ops::AddAssign for MovePlan {
     }
 }
 
+/// What a lifecycle rule would do to the existing objects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct RulePlan {
+    /// Number of objects and versions for which the rule is due now.
+    pub objects: u64,
+    /// Their size in bytes.
+    pub bytes: u64,
+    /// Number of those for which the rule becomes due later.
+    pub later: u64,
+}
+
 /// A position in the scan of a bucket. It is empty at the start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Cursor(pub Vec<u8>);

@@ -37,7 +37,10 @@ pub const LEVELS: &[(u32, &str)] = &[
         7,
         "safer restores, sealed objects that are bound to their names, and quotas that count shared chunks once",
     ),
-    (8, "redeeming join tokens through any metadata node"),
+    (
+        8,
+        "mirrors with versions, repair from any good copy, expiry events, and joining through any metadata node",
+    ),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -77,6 +80,27 @@ pub const VERSIONS: u32 = 7;
 /// The first level at which followers forward join requests. Internal and unstable.
 #[doc(hidden)]
 pub const FORWARDED_JOINS: u32 = 8;
+/// The first level at which copies keep their origins, and repair lost files.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const WHOLE_COPIES: u32 = 8;
+/// The first level at which periods start by the wall clock while the cluster clock lags.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const WALL_CLOCK: u32 = 8;
+/// The first level at which expiry waits for mirrors, and is an event.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const GUARDED_EXPIRY: u32 = 8;
+/// The first level at which an undelete removes delete markers, and needs no quota.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const MARKER_UNDO: u32 = 8;
+/// The first level that stores a lifecycle configuration as it was written.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const LIFECYCLE_TEXT: u32 = 8;
+
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

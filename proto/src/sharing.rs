@@ -143,6 +143,7 @@ pub struct Sharing {
 
 /// A text that gateways store with a bucket. The metadata nodes do not interpret it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[allow(clippy::manual_non_exhaustive, reason = "the hidden variants are used")]
 pub enum Document {
     /// The CORS configuration.
     Cors,
@@ -150,6 +151,10 @@ pub enum Document {
     Tags,
     /// The policy from which the rights were derived. Any other change of the rights removes it.
     Policy,
+    /// The last lifecycle configuration of an S3 client. The rules may have changed since.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Lifecycle,
 }
 
 /// A change of a bucket's settings.
@@ -169,4 +174,8 @@ pub enum Setting {
     PublicBlock(Option<PublicBlock>),
     /// Replaces all lifecycle rules. Several may have the same id.
     Lifecycle(Vec<crate::lifecycle::LifecycleRule>),
+    /// Stores or removes `Document::Lifecycle`.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    LifecycleText(Option<String>),
 }

@@ -182,6 +182,16 @@ impl Versioning {
     pub fn is_enabled(self) -> bool {
         matches!(self, Self::Enabled | Self::Locking(_))
     }
+
+    /// Returns whether a bucket locks each new object, by its retention or by Object Lock.
+    pub fn protects(self, rules: &BucketRules) -> bool {
+        rules.retention_ms > 0 || matches!(self, Self::Locking(Some(_)))
+    }
+
+    /// Returns whether a bucket keeps an object that a user tries to delete, at least for a while.
+    pub fn keeps_deleted(self, rules: &BucketRules) -> bool {
+        self.protects(rules) || self != Self::Off || rules.undelete_ms > 0
+    }
 }
 
 /// What a write stores with an object besides its attributes.
@@ -267,6 +277,10 @@ pub enum VersionChange {
     },
     /// Sets or lifts the legal hold.
     Hold(bool),
+    /// Adds a mirror's copy of the delete marker with this origin.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    CopyMarker(u64),
 }
 
 impl VersionChange {

@@ -25,6 +25,29 @@ case $1 in
     s3cmd sync s3://s3cmd/moved/ out/
     s3cmd rb --recursive --force s3://s3cmd
     ;;
+  mc)
+    export PATH=$tools/bin:$PATH MC_CONFIG_DIR=$PWD/.mc
+    export MC_HOST_store=http://$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY@${AWS_ENDPOINT_URL#*//}
+    mc mb --with-lock store/minio
+    mc mirror --quiet "$source" store/minio/in
+    mc rm --recursive --force store/minio/in/
+    mc undo --recursive --force store/minio/in/
+    mc mirror --quiet store/minio/in out
+
+    mc ilm rule add --prefix tmp/ --expire-days 7 store/minio
+    mc ilm rule add --noncurrent-expire-days 30 store/minio
+    mc ilm rule export store/minio >rules.json
+    mc ilm rule import store/minio <rules.json
+    mc ilm rule export store/minio | cmp - rules.json
+
+    mc tag set store/minio/in/large tea=green
+    mc tag list store/minio/in/large | grep green
+    mc retention set governance 1d store/minio/in/large
+    mc retention info store/minio/in/large | grep GOVERNANCE
+    mc legalhold set store/minio/in/large
+    mc anonymous set download store/minio/in
+    mc anonymous get store/minio/in | grep download
+    ;;
   nginx)
     # The guide's settings, on a free port and without TLS.
     port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')

@@ -98,7 +98,7 @@ pub(crate) fn has(names: Names, name: &str) -> bool {
 
 pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
     let (parameters, own_headers) = accepted(operation);
-    let is_read = operation == "GetObject" || parameters == LISTING;
+    let is_read = operation.starts_with("Get") || parameters == LISTING;
     let unknown = |kind: &str, name: &str| {
         Err(s3_error!(
             NotImplemented,

@@ -188,12 +188,7 @@ impl Front {
             {
                 Content::Object
             }
-            (&Method::PUT, _) if query.get("versioning").is_some() => {
-                Content::Only("VersioningConfiguration Status MfaDelete")
-            }
-            (&Method::PUT, _) if query.0.is_empty() => {
-                Content::Only("CreateBucketConfiguration LocationConstraint")
-            }
+            (&Method::PUT, _) if query.get("policy").is_some() => Content::Policy,
             _ => Content::Xml,
         };
         // The body is checked against the headers that the guard adds, and is drained also after a rejection.
@@ -226,6 +221,7 @@ impl Front {
         let response = self.service.call(Request::from_parts(head, body)).await;
         let mut response =
             response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
+        crate::xml::append_children(&mut response);
         // `s3s` quotes every ETag, but `GetObjectAttributes` has it bare.
         if let Some(xml) = response.body().bytes().filter(|_| wants_attributes) {
             *response.body_mut() = String::from_utf8_lossy(&xml)

@@ -37,8 +37,8 @@ pub(crate) enum Content {
     Xml,
     /// The XML of a completion, whose checksum headers describe the object.
     Completion,
-    /// Like `Xml`, with no other elements than these. `s3s` would skip a setting that it does not know.
-    Only(&'static str),
+    /// A bucket policy, which is JSON. Its digests are checked like those of `Xml`.
+    Policy,
 }
 
 /// The checks of an XML body. `s3s` ignores the digests, and reports a wrong SHA-256 as an internal error.
@@ -46,8 +46,8 @@ struct XmlChecks {
     digests: Digests,
     sha256: digest::Context,
     expected_sha256: Option<[u8; 32]>,
-    /// The allowed elements, and the body so far.
-    only: Option<(&'static str, Vec<u8>)>,
+    /// The XML so far. `s3s` stops reading at its size limit.
+    text: Option<Vec<u8>>,
 }
 
 impl XmlChecks {
@@ -62,13 +62,8 @@ impl XmlChecks {
             _ => Digests::new(headers, None)?,
         };
         let expected_sha256 = header(headers, "x-amz-content-sha256").and_then(parse_hex);
-        let only = if let Content::Only(names) = content {
-            Some((*names, Vec::new()))
-        } else {
-            None
-        };
         Ok(Self {
-            only,
+            text: (*content != Content::Policy).then(Vec::new),
             digests,
             sha256: digest::Context::new(&digest::SHA256),
             expected_sha256,
@@ -82,24 +77,8 @@ impl XmlChecks {
         {
             return Err(sha256_mismatch());
         }
-        if let Some((allowed, text)) = &self.only {
-            let text = String::from_utf8_lossy(text);
-            let mut names = text
-                .split('<')
-                .skip(1)
-                .filter_map(|tag| tag.split(|c: char| !c.is_alphanumeric()).next());
-            if let Some(name) =
-                names.find(|name| !name.is_empty() && !crate::accepted::has(allowed, name))
-            {
-                let message = format!("the element {name:.64} is not supported in this request");
-                return Err(crate::error::custom(
-                    "UnsupportedArgument",
-                    http::StatusCode::BAD_REQUEST,
-                    message,
-                ));
-            }
-        }
-        self.digests.finish(&HeaderMap::new()).map(drop)
+        self.digests.finish(&HeaderMap::new())?;
+        self.text.map_or(Ok(()), |text| crate::xml::check(&text))
     }
 }
 
@@ -157,9 +136,9 @@ impl Reader {
         if let Some(xml) = &mut self.xml {
             xml.digests.update(&bytes);
             xml.sha256.update(&bytes);
-            xml.only
+            xml.text
                 .iter_mut()
-                .for_each(|(_, text)| text.extend_from_slice(&bytes));
+                .for_each(|text| text.extend_from_slice(&bytes));
         }
         self.xml
             .take_if(|_| self.body.is_none())

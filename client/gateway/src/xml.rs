@@ -1,7 +1,29 @@
 //! Converts between XML and the types of `s3s`.
 
-use s3s::xml::{Deserialize, Deserializer, SerResult, Serializer};
-use s3s::{S3Result, s3_error};
+use std::collections::HashSet;
+
+use quick_xml::events::Event;
+use s3s::xml::{Deserialize, Deserializer, SerResult, Serialize, Serializer};
+use s3s::{Body, S3Result, dto, s3_error};
+
+/// The last segment of the path of text.
+const TEXT: &str = "#text";
+const MAX_PATH_BYTES: usize = 512;
+
+/// XML to add at the end of a response's root element. `s3s` itself groups elements by name.
+#[derive(Clone)]
+pub(crate) struct Children(pub(crate) String);
+
+pub(crate) fn append_children(response: &mut http::Response<Body>) {
+    if let Some(Children(children)) = response.extensions_mut().remove()
+        && let Some(xml) = response.body().bytes()
+        && let Some(end) = xml.iter().rposition(|byte| *byte == b'<')
+    {
+        *response.body_mut() = [&xml[..end], children.as_bytes(), &xml[end..]]
+            .concat()
+            .into();
+    }
+}
 
 pub(crate) fn write(
     content: impl FnOnce(&mut Serializer<&mut Vec<u8>>) -> SerResult,
@@ -14,4 +36,145 @@ pub(crate) fn write(
 pub(crate) fn read<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
     T::deserialize(&mut Deserializer::new(text.as_bytes()))
         .map_err(|error| s3_error!(error, MalformedXML))
+}
+
+/// Rejects a request's XML unless `s3s` understands all of it.
+///
+/// `s3s` skips CDATA sections, stray text and some unknown elements, so a filter could come to
+/// match every object. Whatever is missing from the document that `s3s` writes back was skipped.
+pub(crate) fn check(body: &[u8]) -> S3Result {
+    let text =
+        std::str::from_utf8(body).map_err(|_| s3_error!(MalformedXML, "the XML must be UTF-8"))?;
+    let mut understood = HashSet::new();
+
+    for_each_path(text, |path| {
+        if understood.is_empty() {
+            for_each_path(&written_back(path, text)?, |known| {
+                understood.insert(known.to_string());
+                Ok(())
+            })?;
+        }
+        if understood.contains(path) {
+            return Ok(());
+        }
+
+        Err(match path.strip_suffix(TEXT) {
+            Some(parent) => s3_error!(MalformedXML, "{parent} takes elements, not text"),
+            None => crate::error::custom(
+                "UnsupportedArgument",
+                http::StatusCode::BAD_REQUEST,
+                format!("the element {path} is not supported in this request"),
+            ),
+        })
+    })
+}
+
+fn written_back(root: &str, text: &str) -> S3Result<String> {
+    fn through<T: Serialize + for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<String> {
+        let document = read::<T>(text)?;
+        write(|out| document.serialize(out))
+    }
+
+    match root {
+        "/AccessControlPolicy" => through::<dto::AccessControlPolicy>(text),
+        "/CompleteMultipartUpload" => through::<dto::CompletedMultipartUpload>(text),
+        "/CORSConfiguration" => through::<dto::CORSConfiguration>(text),
+        "/CreateBucketConfiguration" => {
+            let supported = dto::CreateBucketConfiguration {
+                bucket: None,
+                location: None,
+                ..read(text)?
+            };
+            write(|out| supported.serialize(out))
+        }
+        "/Delete" => through::<dto::Delete>(text),
+        "/LegalHold" => through::<dto::ObjectLockLegalHold>(text),
+        "/LifecycleConfiguration" => through::<dto::BucketLifecycleConfiguration>(text),
+        "/ObjectLockConfiguration" => through::<dto::ObjectLockConfiguration>(text),
+        "/PublicAccessBlockConfiguration" => through::<dto::PublicAccessBlockConfiguration>(text),
+        "/Retention" => through::<dto::ObjectLockRetention>(text),
+        "/Tagging" => through::<dto::Tagging>(text),
+        "/VersioningConfiguration" => through::<dto::VersioningConfiguration>(text),
+        _ => Err(s3_error!(
+            MalformedXML,
+            "no request takes the document {root}"
+        )),
+    }
+}
+
+/// Calls `visit` with the path of each element, and of each text that is not white space.
+fn for_each_path(text: &str, mut visit: impl FnMut(&str) -> S3Result) -> S3Result {
+    let mut reader = quick_xml::Reader::from_str(text);
+    reader.config_mut().expand_empty_elements = true;
+
+    let mut path = String::new();
+    loop {
+        match reader
+            .read_event()
+            .map_err(|error| s3_error!(error, MalformedXML))?
+        {
+            Event::Start(element) => {
+                path = format!(
+                    "{path}/{}",
+                    String::from_utf8_lossy(element.name().as_ref())
+                );
+                visit(&path[..path.floor_char_boundary(MAX_PATH_BYTES)])?;
+            }
+            Event::End(_) => path.truncate(path.rfind('/').unwrap_or(0)),
+            Event::Text(text) if text.trim_ascii().is_empty() => {}
+            Event::GeneralRef(reference)
+                if matches!(
+                    reference.resolve_char_ref(),
+                    Ok(Some(' ' | '\t' | '\n' | '\r'))
+                ) => {}
+            Event::Text(_) | Event::GeneralRef(_) => visit(&format!("{path}/{TEXT}"))?,
+            Event::CData(_) | Event::DocType(_) => {
+                return Err(s3_error!(
+                    MalformedXML,
+                    "CDATA sections and document types are not supported; escape the text instead"
+                ));
+            }
+            Event::Eof => return Ok(()),
+            Event::Empty(_) | Event::Comment(_) | Event::Decl(_) | Event::PI(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lifecycle(filter: &str, after_rule: &str) -> String {
+        format!(
+            "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter>{filter}</Filter></Rule>{after_rule}</LifecycleConfiguration>"
+        )
+    }
+
+    #[test]
+    fn ordinary_variations_are_accepted() {
+        for filter in [
+            "",
+            "\r\n  <Prefix/>\r\n",
+            "<!-- c --><Prefix>&#x8336;&amp;</Prefix>",
+            "<Prefix>&#32;</Prefix>",
+        ] {
+            let text = format!("\u{feff}<?xml version='1.0'?>\n{}\n", lifecycle(filter, ""));
+            check(text.as_bytes()).unwrap();
+        }
+    }
+
+    #[test]
+    fn skipped_content_is_rejected() {
+        for text in [
+            lifecycle("<Prefix><![CDATA[tmp/]]></Prefix>", ""),
+            lifecycle("tmp/", ""),
+            lifecycle("<And>&#x74;</And>", ""),
+            lifecycle("", "<rule/>"),
+            "<Retention><mode>COMPLIANCE</mode></Retention>".into(),
+            "<CreateBucketConfiguration><Bucket/></CreateBucketConfiguration>".into(),
+            "<!DOCTYPE Tagging><Tagging><TagSet/></Tagging>".into(),
+        ] {
+            assert!(check(text.as_bytes()).is_err(), "{text}");
+        }
+    }
 }

@@ -12,7 +12,6 @@ use wmall_client::{Client, ClientError, PutOptions};
 use wmall_ledger::AccountId;
 use wmall_proto::lifecycle::{Action, RuleFilter};
 use wmall_proto::rpc::Condition;
-use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
 use crate::envelope::{Envelope, MAX_TEXT};
@@ -114,9 +113,7 @@ impl Boxes {
             store.versioning(bucket.clone())
         )?;
         rules.retain(|rule| rule.action == Action::Expire);
-        let is_final = found.rules.undelete_ms == 0
-            && found.rules.retention_ms == 0
-            && versioning == Versioning::Off;
+        let is_final = !versioning.keeps_deleted(&found.rules);
         let keeps_contacts = rules
             .iter()
             .all(|rule| rule.objects.prefix.starts_with(MESSAGES_PREFIX));

@@ -36,15 +36,18 @@ impl File<'_> {
     async fn read(&self) -> Result<Vec<u8>> {
         let Some(object) = self
             .side
-            .describe(&self.name)
+            .history(&self.name)
             .await?
+            .into_iter()
+            .next()
+            .and_then(|latest| latest.object)
             .filter(|object| object.size <= MAX_CERTIFICATE_BYTES)
         else {
             return Ok(Vec::new());
         };
         Ok(self
             .side
-            .read(&self.name, &object)
+            .read(&object)
             .await?
             .try_collect::<Vec<_>>()
             .await?
@@ -91,9 +94,12 @@ async fn last_complete(files: &[File<'_>]) -> Result<Option<u64>> {
 pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<ChainExtent> {
     let mut files = Vec::new();
     for Mirror { source: side, .. } in &*mirrors {
-        side.settings().await?;
+        side.status().await?;
         let mut listing = side.list();
         while let Some(listed) = listing.try_next().await? {
+            if !listed.is_current {
+                continue;
+            }
             files.extend(listed.name.parse().map(|parsed| File {
                 side,
                 name: listed.name,

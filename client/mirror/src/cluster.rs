@@ -1,19 +1,38 @@
 //! A bucket of a cluster, as one side of a mirror.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use wmall_client_store::{Client, ClientError, PutOptions, Source};
-use wmall_proto::attributes::Purpose;
+use wmall_client_store::{Client, ClientError, ObjectWriter, PutOptions, Source};
+use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::copies::{UNMONITORED, VersionRecord};
+use wmall_proto::health::MirrorReport;
 use wmall_proto::pool::BucketRules;
+use wmall_proto::release::WHOLE_COPIES;
 use wmall_proto::rpc::Condition;
-use wmall_proto::{BucketName, ErrorCode, ObjectName, PoolName, RpcError};
+use wmall_proto::sharing::Setting;
+use wmall_proto::versions::{
+    LockMode, Properties, VersionChange, VersionId, VersionListing, VersionRef, Versioning,
+};
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
-use crate::object::{Content, Listed, Object, Result, Settings, check_keyring, error};
+use crate::object::{
+    Change, Content, Listed, MAX_VERSIONS, Object, Preparation, Reader, Result, Settings, Status,
+    Version, check_sealed, choose_keyring, error,
+};
+use crate::plan::Rules;
+
+const PAGE: u32 = 1000;
+/// How long a restore guards the copies of a cluster whose feature level records no passes.
+const UNRECORDED_GUARD_MS: u64 = 7 * 86_400_000;
 
 pub(crate) struct ClusterBucket {
     pub(crate) client: Client,
     pub(crate) bucket: BucketName,
-    pub(crate) prefix: String,
+    prefix: String,
+    /// Whether the cluster had reached [`WHOLE_COPIES`] when it was last asked.
+    keeps_origins: AtomicBool,
 }
 
 fn found<T>(result: Result<T>) -> Result<Option<T>> {
@@ -32,33 +51,79 @@ fn explained(why: ClientError, need: &str, hint: &str) -> ClientError {
     }
 }
 
+fn file_of(object: &Object) -> Result<FileId> {
+    Ok(object
+        .cid
+        .ok_or_else(|| RpcError::internal("an object of a cluster has no CID"))?)
+}
+
+fn version_of(record: VersionRecord, is_undated: bool) -> Version {
+    let object = record.content.map(|content| Object {
+        size: content.object.size,
+        cid: Some(content.object.file),
+        chunk_size: content.chunk_size,
+        attributes: content.attributes,
+        s3_etag: None,
+        s3_path: None,
+    });
+    Version {
+        origin: record.origin,
+        id: record.id,
+        object,
+        properties: record.properties,
+        is_undated,
+        ..Version::default()
+    }
+}
+
+async fn fill(writer: &mut ObjectWriter, mut content: Content<'_>) -> Result<()> {
+    while let Some(bytes) = content.try_next().await? {
+        writer.write(&bytes).await?;
+    }
+    Ok(())
+}
+
 impl ClusterBucket {
+    pub(crate) fn new(client: Client, bucket: BucketName, prefix: String) -> Self {
+        Self {
+            client,
+            bucket,
+            prefix,
+            keeps_origins: false.into(),
+        }
+    }
+
     fn name(&self, name: &str) -> Result<ObjectName> {
         ObjectName::new(format!("{}{name}", self.prefix))
             .map_err(|why| error(ErrorCode::BadRequest, why.to_string(), "rename the object"))
     }
 
-    /// The name of a sealed object and of its bucket are authenticated with its content.
-    fn check_sealed(&self, settings: &Settings) -> Result<()> {
-        if settings.keyring.is_none()
-            || settings.name == self.bucket.as_str() && self.prefix.is_empty()
-        {
+    pub(crate) async fn report(&self, name: &str, report: MirrorReport) -> Result<()> {
+        if report.max_lag_ms == UNMONITORED && !self.keeps_origins.load(Relaxed) {
             return Ok(());
         }
-        let reason = format!(
-            "bucket {} is sealed, so its objects cannot be read under other names",
-            settings.name
-        );
-        Err(error(
-            ErrorCode::BadRequest,
-            reason,
-            "mirror the whole bucket, and give it the same name in each cluster",
-        ))
+        self.client
+            .report_mirror(self.bucket.clone(), name.into(), Some(report))
+            .await
     }
 
-    pub(crate) async fn settings(&self) -> Result<Settings> {
+    pub(crate) async fn unreconciled_before_ms(&self, mirror: &str) -> Result<u64> {
+        let before_ms = self
+            .client
+            .unreconciled_before_ms(self.bucket.clone(), mirror)
+            .await?;
+        let is_recent =
+            wmall_runtime::clock::now_ms() < before_ms.saturating_add(UNRECORDED_GUARD_MS);
+        Ok(if is_recent || self.keeps_origins.load(Relaxed) {
+            before_ms
+        } else {
+            0
+        })
+    }
+
+    async fn settings(&self) -> Result<Settings> {
         let (bucket, keyring) = self.client.raw_bucket(&self.bucket).await?;
-        let settings = Settings {
+        Ok(Settings {
             name: bucket.name.to_string(),
             rules: BucketRules {
                 max_bytes: None,
@@ -66,20 +131,34 @@ impl ClusterBucket {
                 ..bucket.rules
             },
             keyring,
-        };
-        self.check_sealed(&settings).map(|()| settings)
+            versioning: self.client.versioning(bucket.name).await?,
+        })
     }
 
-    /// Returns the settings for a copy. An empty directory is more likely a mistyped one.
-    pub(crate) async fn source_settings(&self) -> Result<Settings> {
-        let settings = self.settings().await?;
+    /// Returns the state of this side as a destination.
+    async fn status(&self, settings: Settings) -> Result<Status> {
+        let cluster = self.client.status().await?;
+        let keeps_origins = cluster.feature_level >= WHOLE_COPIES;
+        self.keeps_origins.store(keeps_origins, Relaxed);
+
+        Ok(Status {
+            directory: self.prefix.clone(),
+            has_history: keeps_origins && settings.versioning.is_enabled(),
+            stores_locks: matches!(settings.versioning, Versioning::Locking(_)),
+            has_lost_chunks: cluster.chunks.lost > 0,
+            settings,
+        })
+    }
+
+    /// An empty directory is more likely a mistyped one.
+    pub(crate) async fn source_status(&self) -> Result<Status> {
+        let status = self.status(self.settings().await?).await?;
         if !self.prefix.is_empty()
             && self
-                .client
-                .list(self.bucket.clone(), self.prefix.clone(), None, 1)
+                .records(self.prefix.clone(), 1)
+                .try_next()
                 .await?
-                .0
-                .is_empty()
+                .is_none()
         {
             let reason = format!("{}/{} has no objects", self.bucket, self.prefix);
             return Err(error(
@@ -88,130 +167,335 @@ impl ClusterBucket {
                 "check the prefix, which must be a whole directory",
             ));
         }
-        Ok(settings)
+        Ok(Status {
+            has_history: status.settings.versioning != Versioning::Off,
+            ..status
+        })
     }
 
-    pub(crate) async fn prepare(&self, wanted: &Settings, pool: Option<&PoolName>) -> Result<()> {
-        self.check_sealed(wanted)?;
-        let current = found(self.settings().await)?;
-        if current.is_none() {
-            self.client
-                .create_bucket(self.bucket.clone(), pool, wanted.rules)
-                .await
-                .map_err(|why| {
-                    explained(
-                        why,
-                        &format!("cannot create bucket {} at the destination", self.bucket),
-                        "have its operator create the bucket",
-                    )
-                })?;
-        }
-        let current = current.and_then(|current| current.keyring);
-        check_keyring(&wanted.name, current.as_deref(), wanted.keyring.as_deref())?;
-        match wanted.keyring.clone().filter(|_| wanted.keyring != current) {
-            Some(keyring) => self
+    pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
+        check_sealed(wanted.source, self.bucket.as_str(), &self.prefix)?;
+        let source = &wanted.source.settings;
+        let current = match found(self.settings().await)? {
+            Some(current) => current,
+            None if wanted.is_dry_run => source.clone(),
+            None => self.create(wanted).await.map_err(|why| {
+                explained(
+                    why,
+                    &format!("cannot create bucket {} at the destination", self.bucket),
+                    "have its operator create the bucket",
+                )
+            })?,
+        };
+
+        let keyring = choose_keyring(source, current.keyring.as_deref(), wanted.keeps_newer)?;
+        if keyring != current.keyring
+            && !wanted.is_dry_run
+            && let Some(keyring) = keyring
+        {
+            let stored = self
                 .client
-                .set_raw_keyring(self.bucket.clone(), current.as_deref(), keyring)
-                .await
-                .map_err(|why| {
-                    explained(
-                        why,
-                        "cannot store the sealed bucket's keyring at the destination",
-                        "have its operator grant that scope",
-                    )
-                }),
-            None => Ok(()),
+                .set_raw_keyring(self.bucket.clone(), current.keyring.as_deref(), keyring)
+                .await;
+            stored.map_err(|why| {
+                explained(
+                    why,
+                    "cannot store the sealed bucket's keyring at the destination",
+                    "have its operator grant that scope",
+                )
+            })?;
         }
+        self.status(current).await
     }
 
-    /// A bucket that does not exist yet is empty.
-    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
-        let pages = stream::try_unfold(Some(None), move |after| async move {
-            let Some(after) = after else {
+    async fn create(&self, wanted: &Preparation<'_>) -> Result<Settings> {
+        let source = &wanted.source.settings;
+        self.client
+            .create_bucket(self.bucket.clone(), wanted.pool, source.rules)
+            .await?;
+
+        let steps = match source.versioning {
+            Versioning::Off => Vec::new(),
+            Versioning::Enabled | Versioning::Suspended => vec![Versioning::Enabled],
+            locking => vec![Versioning::Enabled, locking],
+        };
+        for step in steps {
+            self.client
+                .configure(self.bucket.clone(), Setting::Versioning(step))
+                .await?;
+        }
+        self.settings().await
+    }
+
+    /// Lists versions, in pages that grow from `limit`. A bucket that does not exist yet is empty.
+    fn records(&self, prefix: String, limit: u32) -> BoxStream<'_, Result<VersionRecord>> {
+        let first = VersionListing {
+            bucket: self.bucket.clone(),
+            prefix,
+            delimiter: String::new(),
+            after: None,
+            after_version: None,
+            with_history: true,
+            limit,
+        };
+        let pages = stream::try_unfold(Some(first), move |listing| async move {
+            let Some(mut listing) = listing else {
                 return Result::Ok(None);
             };
-            let (page, more) = found(
-                self.client
-                    .list(self.bucket.clone(), self.prefix.clone(), after, 1000)
-                    .await,
-            )?
-            .unwrap_or_default();
-            let next = more.then(|| page.last().map(|entry| entry.name.clone()));
-            let page = page.into_iter().map(move |entry| {
-                Ok(Listed {
-                    name: entry
-                        .name
-                        .as_str()
-                        .strip_prefix(&self.prefix)
-                        .unwrap_or_default()
-                        .into(),
-                    is_empty: entry.record.size == 0,
-                    version: format!("{} {}", entry.record.file, entry.record.modified_ms),
-                })
-            });
-            Ok(Some((stream::iter(page), next)))
+            let (page, more) =
+                found(self.client.version_records(listing.clone()).await)?.unwrap_or_default();
+
+            if let Some(last) = page.last() {
+                listing.after = Some(last.name.clone());
+                listing.after_version = Some(last.id);
+                listing.limit = PAGE.min(8 * listing.limit);
+            }
+            Ok(Some((stream::iter(page).map(Ok), more.then_some(listing))))
         });
         pages.try_flatten().boxed()
     }
 
-    pub(crate) async fn describe(&self, name: &str) -> Result<Option<Object>> {
-        Ok(found(
-            self.client
-                .raw_object(&self.bucket, &self.name(name)?)
-                .await,
-        )?
-        .map(|found| Object {
-            size: found.record.size,
-            cid: Some(found.record.file),
-            chunk_size: found.file.record.chunk_size,
-            attributes: found.attributes,
-            s3_etag: None,
-        }))
+    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
+        let records = self.records(self.prefix.clone(), PAGE).fuse();
+        let names = stream::try_unfold((records, None), move |(mut records, next)| async move {
+            let latest: Option<VersionRecord> = if next.is_some() {
+                next
+            } else {
+                records.try_next().await?
+            };
+            let Some(latest) = latest else {
+                return Ok(None);
+            };
+
+            let mut hasher = blake3::Hasher::new();
+            let mut next = Some(latest.clone());
+            while let Some(record) = next.take_if(|record| record.name == latest.name) {
+                hasher.update(&codec::encode(&record));
+                next = records.try_next().await?;
+            }
+
+            let listed = Listed {
+                name: latest
+                    .name
+                    .as_str()
+                    .strip_prefix(&self.prefix)
+                    .unwrap_or_default()
+                    .into(),
+                version: hasher.finalize().to_string(),
+                is_current: latest.content.is_some(),
+                is_empty: latest
+                    .content
+                    .is_none_or(|content| content.object.size == 0),
+            };
+            Ok(Some((listed, (records, next))))
+        });
+        names.boxed()
+    }
+
+    /// Reads past [`MAX_VERSIONS`], because a destination may have further versions in between.
+    pub(crate) async fn history(&self, name: &str) -> Result<Vec<Version>> {
+        let name = self.name(name)?;
+        let mut records = self.records(name.to_string(), 2).take(2 * MAX_VERSIONS);
+
+        let mut history = Vec::new();
+        while let Some(record) = records
+            .try_next()
+            .await?
+            .filter(|record| record.name == name)
+        {
+            history.push(version_of(record, !self.keeps_origins.load(Relaxed)));
+        }
+        Ok(history)
     }
 
     pub(crate) async fn read(&self, object: &Object) -> Result<Content<'_>> {
-        let file = object
-            .cid
-            .ok_or_else(|| RpcError::internal("an object of a cluster has no CID"))?;
-        let download = self.client.get(&Source::File(file), None).await?;
+        let download = self
+            .client
+            .get(&Source::File(file_of(object)?), None)
+            .await?;
         Ok(stream::try_unfold(download, |mut download| async {
             Ok(download.next().await?.map(|bytes| (bytes, download)))
         })
         .boxed())
     }
 
-    pub(crate) async fn write(
+    pub(crate) async fn has_lost(&self, object: &Object) -> Result<bool> {
+        let (damaged, _) = self.client.pools_by_damage(file_of(object)?).await?;
+        Ok(!damaged.is_empty())
+    }
+
+    pub(crate) async fn repair(
         &self,
         name: &str,
-        object: &Object,
-        mut content: Content<'_>,
+        copy: &Object,
+        original: &Object,
+        source: &dyn Reader,
     ) -> Result<()> {
+        let name = self.name(name)?;
+        let file = file_of(copy)?;
+        let (damaged, intact) = self.client.pools_by_damage(file).await?;
+
+        // Without a CID, the original may have other content than its copy.
+        if !self.keeps_origins.load(Relaxed) || damaged.is_empty() && original.cid.is_none() {
+            let writer = self
+                .upload(&name, original, Condition::Match(file), source)
+                .await?;
+            return finish_as_new(writer, original, Properties::default()).await;
+        }
+
+        // A read may find damage that the metadata nodes do not know yet.
+        for pool in if damaged.is_empty() { intact } else { damaged } {
+            let place = (self.bucket.clone(), name.clone());
+            let mut writer = self
+                .client
+                .repair_writer(file, copy.chunk_size, pool, Some(place))
+                .await?;
+            fill(&mut writer, source.open(original).await?).await?;
+            writer
+                .finish(Purpose::Repair, Attributes::default())
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn upload(
+        &self,
+        name: &ObjectName,
+        object: &Object,
+        condition: Condition,
+        source: &dyn Reader,
+    ) -> Result<ObjectWriter> {
         let options = PutOptions {
-            object: Some((self.bucket.clone(), self.name(name)?)),
+            object: Some((self.bucket.clone(), name.clone())),
             chunk_size: Some(object.chunk_size),
+            condition,
             ..PutOptions::default()
         };
         let mut writer = self.client.raw_writer(options, object.cid).await?;
-        while let Some(bytes) = content.try_next().await? {
-            writer.write(&bytes).await?;
-        }
-        match object.attributes.clone() {
-            Some(attributes) => writer.finish(Purpose::Object, attributes).await.map(drop),
-            None => writer.commit().await.map(drop),
-        }
+        fill(&mut writer, source.open(object).await?).await?;
+        Ok(writer)
     }
 
-    pub(crate) async fn remove(&self, name: &str) -> Result<()> {
-        found(
-            self.client
-                .remove(
-                    self.bucket.clone(),
-                    self.name(name)?,
-                    Condition::None,
-                    false,
-                )
-                .await,
-        )
-        .map(drop)
+    pub(crate) async fn apply(
+        &self,
+        rules: &Rules,
+        name: &str,
+        changes: &[Change],
+        source: &dyn Reader,
+    ) -> Result<()> {
+        let name = &self.name(name)?;
+        let delete = |copy: &Version| VersionChange::Delete {
+            condition: copy.condition(),
+            bypass: false,
+        };
+
+        for change in changes {
+            match change {
+                Change::Add(original, condition) => {
+                    self.add(rules, name, original, *condition, source).await?
+                }
+                Change::Relabel(copy, wanted) => self.relabel(name, copy, wanted).await?,
+                Change::Delete(copy) => {
+                    _ = found(self.change(name, Some(copy.id), delete(copy)).await)?
+                }
+                Change::Remove(copy) => _ = found(self.change(name, None, delete(copy)).await)?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn change(
+        &self,
+        name: &ObjectName,
+        version: Option<VersionId>,
+        change: VersionChange,
+    ) -> Result<()> {
+        let target = VersionRef {
+            version,
+            ..VersionRef::latest(&self.bucket, name)
+        };
+        self.client.change_version(target, change).await.map(drop)
+    }
+
+    async fn add(
+        &self,
+        rules: &Rules,
+        name: &ObjectName,
+        original: &Version,
+        condition: Condition,
+        source: &dyn Reader,
+    ) -> Result<()> {
+        let Some(object) = &original.object else {
+            return self
+                .change(name, None, VersionChange::CopyMarker(original.origin))
+                .await;
+        };
+        let writer = self.upload(name, object, condition, source).await?;
+
+        // A retention would override the destination's own default, which may be longer.
+        let mut properties = original.properties.clone();
+        let versioning = rules.destination.settings.versioning;
+        if let Versioning::Locking(Some(default)) = versioning
+            && versioning != rules.source.settings.versioning
+        {
+            let default_end_ms = wmall_runtime::clock::now_ms().saturating_add(default.period_ms);
+            properties.lock.retention.take_if(|own| {
+                own.until_ms < default_end_ms
+                    && (own.mode == default.mode || default.mode == LockMode::Compliance)
+            });
+        }
+
+        if !self.keeps_origins.load(Relaxed) {
+            return finish_as_new(writer, object, properties).await;
+        }
+        let purpose = Purpose::Copy {
+            origin: original.origin,
+            has_attributes: object.attributes.is_some(),
+        };
+        writer
+            .finish_version(
+                purpose,
+                object.attributes.clone().unwrap_or_default(),
+                properties,
+            )
+            .await
+            .map(drop)
+    }
+
+    async fn relabel(&self, name: &ObjectName, copy: &Version, wanted: &Properties) -> Result<()> {
+        let held = &copy.properties;
+        let retention = wanted.lock.retention;
+        let changes = [
+            (retention != held.lock.retention).then_some(VersionChange::Retain {
+                retention,
+                bypass: false,
+            }),
+            (wanted.lock.legal_hold && !held.lock.legal_hold).then_some(VersionChange::Hold(true)),
+            (wanted.tags != held.tags).then(|| VersionChange::Tags(wanted.tags.clone())),
+        ];
+
+        for change in changes.into_iter().flatten() {
+            self.change(name, Some(copy.id), change).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Commits a copy as an ordinary write, without its origin.
+async fn finish_as_new(
+    writer: ObjectWriter,
+    object: &Object,
+    properties: Properties,
+) -> Result<()> {
+    match (
+        object.attributes.clone(),
+        properties == Properties::default(),
+    ) {
+        (None, true) => writer.commit().await.map(drop),
+        (Some(attributes), true) => writer.finish(Purpose::Object, attributes).await.map(drop),
+        (attributes, false) => writer
+            .finish_version(Purpose::Object, attributes.unwrap_or_default(), properties)
+            .await
+            .map(drop),
     }
 }

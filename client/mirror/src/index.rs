@@ -19,7 +19,7 @@ fn digest(text: &str) -> Vec<u8> {
 }
 
 fn versions(source: &Listed, copy: &str) -> Vec<u8> {
-    digest(&format!("{}\n{copy}", source.version))
+    digest(&format!("whole\n{}\n{copy}", source.version))
 }
 
 impl Index {

@@ -7,16 +7,12 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 
 use crate::object::{Listed, Result};
 
-pub(crate) enum Entry {
-    /// An object of the source, and its version in the destination.
-    Source(Listed, Option<String>),
-    /// The name of an object that only the destination lists.
-    Surplus(String),
-}
+/// A name's entries in the two listings. At least one is set.
+pub(crate) type Pair = (Option<Listed>, Option<Listed>);
 
 pub(crate) fn paired(
     listings: [BoxStream<'_, Result<Listed>>; 2],
-) -> impl Stream<Item = Result<Entry>> {
+) -> impl Stream<Item = Result<Pair>> {
     stream::try_unfold(
         listings.map(|listing| (listing.fuse(), None::<Listed>)),
         |mut sides| async {
@@ -25,19 +21,13 @@ pub(crate) fn paired(
                     *head = listing.try_next().await?;
                 }
             }
-            let [(_, source), (_, copy)] = &mut sides;
-            let entry = match source
-                .take_if(|source| copy.as_ref().is_none_or(|copy| source.name <= copy.name))
-            {
-                Some(source) => {
-                    let version = copy
-                        .take_if(|copy| copy.name == source.name)
-                        .map(|copy| copy.version);
-                    Some(Entry::Source(source, version))
-                }
-                None => copy.take().map(|copy| Entry::Surplus(copy.name)),
-            };
-            Ok(entry.map(|entry| (entry, sides)))
+
+            let [(_, left), (_, right)] = &mut sides;
+            let left =
+                left.take_if(|left| right.as_ref().is_none_or(|right| left.name <= right.name));
+            let right =
+                right.take_if(|right| left.as_ref().is_none_or(|left| left.name == right.name));
+            Ok((left.is_some() || right.is_some()).then_some(((left, right), sides)))
         },
     )
 }

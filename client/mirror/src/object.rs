@@ -7,6 +7,8 @@ use wmall_client_store::{ClientError, Keyring};
 use wmall_manifest::Manifest;
 use wmall_proto::attributes::Attributes;
 use wmall_proto::pool::BucketRules;
+use wmall_proto::rpc::Condition;
+use wmall_proto::versions::{Properties, VersionId, Versioning};
 use wmall_proto::{ChunkId, ErrorCode, FileId, RpcError};
 
 pub(crate) type Result<T> = std::result::Result<T, ClientError>;
@@ -21,9 +23,11 @@ pub(crate) fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> C
 pub(crate) struct Listed {
     /// The name without the side's prefix.
     pub(crate) name: String,
-    /// Changes whenever the object does.
+    /// Changes whenever one of the versions does.
     pub(crate) version: String,
     pub(crate) is_empty: bool,
+    /// False if the name has only noncurrent versions and delete markers.
+    pub(crate) is_current: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -35,9 +39,20 @@ pub(crate) struct Object {
     pub(crate) attributes: Option<Attributes>,
     /// The ETag on an S3 service, which ties a download to this version.
     pub(crate) s3_etag: Option<String>,
+    /// Where an S3 service has the content.
+    pub(crate) s3_path: Option<object_store::path::Path>,
 }
 
 impl Object {
+    /// Returns this object at another location of an S3 service.
+    pub(crate) fn at(&self, path: &object_store::path::Path) -> Self {
+        Self {
+            s3_path: Some(path.clone()),
+            s3_etag: None,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn is_copy_of(&self, original: &Self) -> bool {
         let has_attributes = self.attributes == original.attributes;
         match self.cid.zip(original.cid) {
@@ -51,16 +66,113 @@ impl Object {
     }
 }
 
-/// What a copy of a bucket needs besides its objects.
+/// A mirror compares this many of the newest versions of a name.
+pub(crate) const MAX_VERSIONS: usize = 10_000;
+
+/// An entry of a name's history, which is sorted from the newest to the oldest.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Version {
+    /// See `wmall_proto::copies`.
+    pub(crate) origin: u64,
+    /// The id in a cluster.
+    pub(crate) id: VersionId,
+    /// `None` for a delete marker.
+    pub(crate) object: Option<Object>,
+    pub(crate) properties: Properties,
+    /// Whether an S3 service has refused to show the tags.
+    pub(crate) lacks_tags: bool,
+    /// Whether this may be a copy whose `origin` is only the time of the copying.
+    pub(crate) is_undated: bool,
+    /// Whether this is the latest version, but an S3 service has something else under the name.
+    pub(crate) is_misplaced: bool,
+}
+
+impl Version {
+    pub(crate) fn written_ms(&self) -> u64 {
+        self.origin / 1000
+    }
+
+    /// Returns the condition that this version is still there.
+    pub(crate) fn condition(&self) -> Condition {
+        let cid = self.object.as_ref().and_then(|object| object.cid);
+        cid.map_or(Condition::Absent, Condition::Match)
+    }
+
+    pub(crate) fn has_content_of(&self, original: &Self) -> bool {
+        match (&self.object, &original.object) {
+            (Some(own), Some(other)) => own.is_copy_of(other),
+            (own, other) => own == other,
+        }
+    }
+}
+
+/// A change to a name's history in the destination.
 #[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Change {
+    /// Stores this version of the source. In a cluster, the condition spares a concurrent write.
+    Add(Version, Condition),
+    /// Gives this copy other tags or another lock.
+    Relabel(Version, Properties),
+    /// Deletes this copy.
+    Delete(Version),
+    /// Removes this current object, as a user's removal of the name would.
+    Remove(Version),
+}
+
+/// Reads an object of the mirror's source.
+pub(crate) trait Reader: Sync {
+    fn open<'a>(
+        &'a self,
+        object: &'a Object,
+    ) -> futures_util::future::BoxFuture<'a, Result<Content<'a>>>;
+}
+
+/// What a copy of a bucket needs besides its objects.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) rules: BucketRules,
     pub(crate) keyring: Option<Vec<u8>>,
+    pub(crate) versioning: Versioning,
 }
 
-/// Checks that the keyring `next` of the bucket `name` may replace the destination's.
-pub(crate) fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Result<()> {
+/// The state of a side at the start of a pass.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Status {
+    pub(crate) settings: Settings,
+    /// The side's position in its bucket, or in the bucket's mirror.
+    pub(crate) directory: String,
+    /// Whether the mirror can read the noncurrent versions of a source, or add them to a destination.
+    pub(crate) has_history: bool,
+    pub(crate) stores_locks: bool,
+    pub(crate) has_lost_chunks: bool,
+}
+
+/// What a destination must be ready for.
+pub(crate) struct Preparation<'a> {
+    pub(crate) source: &'a Status,
+    /// The pool of a bucket that is created.
+    pub(crate) pool: Option<&'a wmall_proto::PoolName>,
+    pub(crate) keeps_newer: bool,
+    pub(crate) is_dry_run: bool,
+}
+
+/// Returns the keyring that the destination must have. With `keeps_newer`, its `current` one may be
+/// newer than the source's.
+pub(crate) fn choose_keyring(
+    source: &Settings,
+    current: Option<&[u8]>,
+    keeps_newer: bool,
+) -> Result<Option<Vec<u8>>> {
+    let next = source.keyring.as_deref();
+    if keeps_newer && next.is_some() && check_keyring(&source.name, next, current).is_ok() {
+        return Ok(current.map(Vec::from));
+    }
+    check_keyring(&source.name, current, next).map(|()| source.keyring.clone())
+}
+
+/// Checks that the keyring `next` of the bucket `name` may replace the `current` one.
+fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Result<()> {
     let read = |bytes| Keyring::read(bytes, name);
     let reason = match (current.map(read), next.map(read)) {
         (_, Some(None)) => "the keyring of the source is damaged",
@@ -77,7 +189,24 @@ pub(crate) fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u
     Err(error(
         ErrorCode::PreconditionFailed,
         reason,
-        "check the order of SOURCE and DEST, or choose an empty destination",
+        "check the order of SOURCE and DEST; after a metadata restore the owner runs `wmall seal restore`, \
+         and a copy back takes `--if-newer keep`",
+    ))
+}
+
+/// The names of a sealed object and of its bucket are authenticated with its content.
+pub(crate) fn check_sealed(source: &Status, bucket: &str, directory: &str) -> Result<()> {
+    let Settings { name, keyring, .. } = &source.settings;
+    if keyring.is_none() || name == bucket && source.directory == directory {
+        return Ok(());
+    }
+
+    let reason =
+        format!("bucket {name} is sealed, so its objects cannot be read under other names");
+    Err(error(
+        ErrorCode::BadRequest,
+        reason,
+        "give the bucket the same name, and the same prefix, on both sides",
     ))
 }
 

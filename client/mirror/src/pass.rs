@@ -5,24 +5,24 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::TryStreamExt;
-use schemars::JsonSchema;
-use serde::Serialize;
 use tokio::sync::Semaphore;
-use wmall_client_store::ClientError;
+use wmall_proto::copies::UNMONITORED;
 use wmall_proto::health::MirrorReport;
 use wmall_proto::{ErrorCode, PoolName};
+use wmall_runtime::clock::now_ms;
 
 use crate::index::Index;
-use crate::listing::{Entry, paired};
-use crate::object::{Listed, Object, Result, cid_of, error};
+use crate::listing::{Pair, paired};
+use crate::object::{Change, Listed, Object, Preparation, Result, Version, cid_of, error};
+use crate::plan::{IfNewer, Plan, Rules, plan};
 use crate::s3::{PART_BYTES, nested_mirror};
 use crate::side::Side;
+use crate::summary::{MirrorSummary, Omissions};
 
 /// Objects that are compared or copied at the same time.
 const CONCURRENT: usize = 32;
 /// Objects of at least `PART_BYTES` that are copied at the same time.
 const LARGE: u64 = 4;
-const MAX_LISTED_FAILURES: usize = 1000;
 const MAX_REPORTED_NAME: usize = 180;
 /// After this many failures in a row, a pass checks that both sides still respond.
 const FAILURES_PER_CHECK: u64 = 32;
@@ -43,75 +43,22 @@ pub struct MirrorOptions {
     pub max_lag: Option<Duration>,
     /// A directory for the index of compared objects.
     pub cache: Option<PathBuf>,
+    /// What to do where the destination has newer data than the source.
+    pub if_newer: IfNewer,
+    /// Only rewrites the content that the destination lists, but has lost.
+    pub repair: bool,
 }
 
-/// The result of one pass of a mirror.
-#[derive(Debug, Default, Serialize, JsonSchema)]
-#[non_exhaustive]
-pub struct MirrorSummary {
-    /// Number of objects that were copied.
-    pub copied: u64,
-    /// Their stored size in bytes.
-    pub bytes: u64,
-    /// Number of objects that the destination already had.
-    pub unchanged: u64,
-    /// Number of objects that were removed from the destination.
-    pub removed: u64,
-    /// Number of directory markers, of objects removed during the pass, and of files that a restore leaves out.
-    pub skipped: u64,
-    /// Number of objects that failed.
-    pub failed: u64,
-    /// The first 1,000 of them.
-    pub failures: Vec<FailedObject>,
+/// What a pass has done about one name.
+#[derive(Default)]
+struct Outcome {
+    summary: MirrorSummary,
+    /// Number of removals that wait for the end of the pass.
+    removals: usize,
+    has_vanished: bool,
 }
 
-/// An object that a mirror could not copy or remove.
-#[derive(Debug, Serialize, JsonSchema)]
-#[non_exhaustive]
-pub struct FailedObject {
-    /// Its name, without the mirror's prefix.
-    pub name: String,
-    /// The error's code.
-    pub code: ErrorCode,
-    /// The cause.
-    pub reason: String,
-}
-
-impl std::ops::AddAssign for MirrorSummary {
-    fn add_assign(&mut self, other: Self) {
-        self.copied += other.copied;
-        self.bytes += other.bytes;
-        self.unchanged += other.unchanged;
-        self.removed += other.removed;
-        self.skipped += other.skipped;
-        self.failed += other.failed;
-        self.failures.extend(other.failures);
-        self.failures.truncate(MAX_LISTED_FAILURES);
-    }
-}
-
-impl MirrorSummary {
-    fn fail(&mut self, name: String, why: &ClientError) {
-        self.failed += 1;
-        self.failures.push(FailedObject {
-            name,
-            code: why.code(),
-            reason: why.to_string(),
-        });
-        self.failures.truncate(MAX_LISTED_FAILURES);
-    }
-}
-
-enum Outcome {
-    Copied(u64),
-    Unchanged,
-    Skipped,
-    Surplus,
-    Kept,
-    Vanished,
-}
-
-/// Copies the current objects of a source to a destination.
+/// Copies the objects of a source to a destination, with their versions, tags and locks.
 pub struct Mirror {
     /// Names of the source that are not copied.
     pub(crate) excluded: BTreeSet<String>,
@@ -146,11 +93,19 @@ impl Mirror {
                 "name another cluster with --source-config or --dest-config",
             ));
         }
+        if options.repair && destination.is_s3() {
+            return Err(error(
+                ErrorCode::BadRequest,
+                "--repair needs a cluster as its destination",
+                "name the copy first; --verify repairs a copy on an S3 service",
+            ));
+        }
+
         let name = format!("from {} to {}", source.label, destination.label);
         let index = options
             .cache
             .as_ref()
-            .filter(|_| !options.verify)
+            .filter(|_| !options.verify && !options.repair)
             .and_then(|cache| Index::open(cache, &name));
         Ok(Self {
             excluded: BTreeSet::new(),
@@ -168,188 +123,389 @@ impl Mirror {
     /// # Errors
     ///
     /// Fails if a side cannot be listed, or the destination cannot take the source's keyring. `Unsafe` if too many objects
-    /// would be removed; the others have been copied then.
+    /// would be removed; the others have been copied then. A monitored or deleting mirror also gets
+    /// `Unsafe` until a restore of the source's metadata has been reviewed.
     pub async fn pass(&self) -> Result<MirrorSummary> {
         let started = Instant::now();
-        self.prepare().await?;
+        let rules = self.prepare().await?;
         // Monitoring must not keep the data from being copied. The last report shows its error.
-        let _ = self.report(None).await;
-        let mut summary = MirrorSummary::default();
-        let mut surplus = Vec::new();
-        let mut failures_in_a_row = 0;
-        let mut has_vanished = false;
-        let max_delete = self.options.max_delete.unwrap_or(0);
-        let entries = paired([self.source.list(), self.destination.list()]);
-        let mut outcomes = std::pin::pin!(
-            entries
-                .map_ok(async |entry| Ok(Box::pin(self.handle(entry)).await))
-                .try_buffer_unordered(CONCURRENT)
-        );
-        while let Some((name, outcome)) = outcomes.try_next().await? {
-            failures_in_a_row = if outcome.is_ok() {
-                0
-            } else {
-                failures_in_a_row + 1
-            };
-            match outcome {
-                Ok(Outcome::Copied(bytes)) => {
-                    summary.copied += 1;
-                    summary.bytes += bytes;
-                }
-                Ok(Outcome::Unchanged) => summary.unchanged += 1,
-                Ok(Outcome::Vanished) => {
-                    summary.skipped += 1;
-                    has_vanished = true;
-                }
-                Ok(Outcome::Skipped) => summary.skipped += 1,
-                Ok(Outcome::Surplus) if surplus.len() <= max_delete => surplus.push(name),
-                Ok(Outcome::Surplus | Outcome::Kept) => {}
-                Err(why) => summary.fail(name, &why),
-            }
-            if failures_in_a_row == FAILURES_PER_CHECK {
-                failures_in_a_row = 0;
-                self.prepare().await?;
-            }
-        }
+        let _ = self.report(&rules, None).await;
+
+        let (outcome, surplus) = self.copy_all(&rules).await?;
+        let mut summary = outcome.summary;
         self.index.iter().for_each(Index::flush);
-        // The source's key may have been rotated during the pass.
-        self.prepare().await?;
+
+        // The source's key may have been rotated during the pass, or its metadata restored.
+        let rules = self.prepare().await?;
+        summary.omitted.versions += self.source.count_unreadable_versions(&rules.source).await?;
+        let settings = &rules.source.settings;
+        summary.is_unprotected = settings.versioning.protects(&settings.rules)
+            && !self.destination.is_protected(&rules.destination).await;
+
         // An object that is missing may be the one that replaces a surplus one.
-        if summary.failed == 0 && !has_vanished {
-            self.remove(surplus, max_delete, &mut summary).await?;
+        if summary.failed == 0 && !outcome.has_vanished {
+            self.check_removals(outcome.removals, &summary)?;
+            for name in surplus {
+                match Box::pin(self.remove(&rules, &name)).await {
+                    Ok(count) => summary.removed += count,
+                    Err(why) => summary.fail(name, &why),
+                }
+            }
         }
-        if summary.failed == 0
-            && let Err(why) = self.report(Some(started.elapsed())).await
+
+        if summary.failed + summary.newer == 0
+            && let Err(why) = self.report(&rules, Some(started.elapsed())).await
         {
             summary.fail("(the report for `wmall health`)".into(), &why);
         }
         Ok(summary)
     }
 
-    async fn prepare(&self) -> Result<()> {
-        let settings = self.source.settings().await?;
-        if self.options.dry_run {
-            Ok(())
-        } else {
-            self.destination
-                .prepare(&settings, self.options.pool.as_ref())
-                .await
+    /// Also returns the names that have removals, as far as those are within the limit.
+    async fn copy_all(&self, rules: &Rules) -> Result<(Outcome, Vec<String>)> {
+        let pairs = paired([self.source.list(), self.destination.list()]);
+        let outcomes =
+            pairs.map_ok(|pair| async move { Ok(Box::pin(self.handle(rules, pair)).await) });
+        let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(CONCURRENT));
+
+        let mut all = Outcome::default();
+        let mut surplus = Vec::new();
+        let mut failures_in_a_row = 0;
+        while let Some((name, outcome)) = outcomes.try_next().await? {
+            match outcome {
+                Ok(outcome) => {
+                    failures_in_a_row = 0;
+                    all.summary += outcome.summary;
+                    all.has_vanished |= outcome.has_vanished;
+                    all.removals += outcome.removals;
+                    if outcome.removals > 0 && Some(all.removals) <= self.options.max_delete {
+                        surplus.push(name);
+                    }
+                }
+                Err(why) => {
+                    failures_in_a_row += 1;
+                    all.summary.fail(name, &why);
+                }
+            }
+
+            if failures_in_a_row == FAILURES_PER_CHECK {
+                failures_in_a_row = 0;
+                self.prepare().await?;
+            }
         }
+        Ok((all, surplus))
     }
 
-    async fn report(&self, completed_in: Option<Duration>) -> Result<()> {
-        let Some(max_lag) = self.options.max_lag.filter(|_| !self.options.dry_run) else {
-            return Ok(());
+    /// Returns the name under which the source remembers a complete pass after a restore. A pass
+    /// without `--delete` ignores what the source lacks, so it must not vouch for one that deletes.
+    fn pass_name(&self) -> String {
+        let mode = if self.options.max_delete.is_some() {
+            "-"
+        } else {
+            "+"
         };
-        let report = MirrorReport {
-            max_lag_ms: max_lag.as_millis() as u64,
+        format!("{mode}{}", blake3::hash(self.name.as_bytes()))
+    }
+
+    async fn prepare(&self) -> Result<Rules> {
+        let MirrorOptions {
+            max_delete,
+            max_lag,
+            if_newer,
+            repair,
+            dry_run,
+            ..
+        } = self.options;
+        if (max_lag.is_some() || max_delete.is_some()) && !dry_run {
+            self.source.check_reviewed().await?;
+        }
+
+        let source = self.source.status().await?;
+        let preparation = Preparation {
+            source: &source,
+            pool: self.options.pool.as_ref(),
+            keeps_newer: if_newer == IfNewer::Keep || repair,
+            is_dry_run: dry_run || repair,
+        };
+        let destination = self.destination.prepare(&preparation).await?;
+
+        Ok(Rules {
+            source,
+            destination,
+            enforces_locks: !self.destination.is_s3(),
+            deletes: max_delete.is_some(),
+            knows_restores: !self.source.is_s3(),
+            if_newer,
+            unreconciled_before_ms: self
+                .source
+                .unreconciled_before_ms(&self.pass_name())
+                .await?,
+        })
+    }
+
+    async fn report(&self, rules: &Rules, completed_in: Option<Duration>) -> Result<()> {
+        if self.options.dry_run || self.options.repair {
+            return Ok(());
+        }
+        let report = |max_lag_ms| MirrorReport {
+            max_lag_ms,
             completed_in_ms: completed_in.map(|time| time.as_millis() as u64),
         };
+        if rules.unreconciled_before_ms > 0 {
+            self.source
+                .report(&self.pass_name(), report(UNMONITORED))
+                .await?;
+        }
+
+        let Some(max_lag) = self.options.max_lag else {
+            return Ok(());
+        };
         let name = &self.name[..self.name.floor_char_boundary(MAX_REPORTED_NAME)];
-        self.source
-            .report(name, Some(report.clone()))
-            .await
-            .and(self.destination.report(name, Some(report)).await)
+        let report = report(max_lag.as_millis() as u64);
+        let to_source = self.source.report(name, report.clone()).await;
+        to_source.and(self.destination.report(name, report).await)
     }
 
-    async fn handle(&self, entry: Entry) -> (String, Result<Outcome>) {
-        match entry {
-            Entry::Source(listed, copy) => (
-                listed.name.clone(),
-                self.copy(&listed, copy.as_deref()).await,
-            ),
-            Entry::Surplus(name) => (name.clone(), self.confirm_surplus(&name).await),
-        }
-    }
-
-    async fn confirm_surplus(&self, name: &str) -> Result<Outcome> {
-        if self.options.max_delete.is_none() || self.source.describe(name).await?.is_some() {
-            return Ok(Outcome::Kept);
-        }
-        match (self.destination.describe(name).await?, nested_mirror(name)) {
-            (Some(_), _) => Ok(Outcome::Surplus),
-            (None, None) => Ok(Outcome::Kept),
-            (None, Some(directory)) => {
-                let reason = format!(
-                    "the destination contains another mirror in {directory}/, so nothing is removed"
-                );
-                Err(error(
-                    ErrorCode::Unsafe,
-                    reason,
-                    "give each bucket a prefix of its own",
-                ))
+    async fn handle(&self, rules: &Rules, pair: Pair) -> (String, Result<Outcome>) {
+        match pair {
+            (_, copy) if self.options.repair => {
+                let name = copy.map(|copy| copy.name).unwrap_or_default();
+                let outcome = self.repair(rules, &name).await;
+                (name, outcome)
+            }
+            (Some(listed), copy) => {
+                let outcome = self.copy(rules, &listed, copy).await;
+                (listed.name, outcome)
+            }
+            (None, copy) => {
+                let name = copy.map(|copy| copy.name).unwrap_or_default();
+                let outcome = self.confirm_surplus(rules, &name).await;
+                (name, outcome)
             }
         }
     }
 
-    async fn copy(&self, listed: &Listed, copy_version: Option<&str>) -> Result<Outcome> {
+    /// Returns a name's history in the source and in the destination.
+    async fn histories(&self, name: &str) -> Result<(Vec<Version>, Vec<Version>)> {
+        tokio::try_join!(self.source.history(name), self.destination.copies(name))
+    }
+
+    /// Counts what a plan leaves undone.
+    fn outcome_of(&self, name: &str, plan: &Plan) -> Outcome {
+        let mut outcome = Outcome {
+            removals: plan.removals.len(),
+            ..Outcome::default()
+        };
+        outcome.summary.omitted = plan.omitted;
+        outcome.summary.newer = plan.is_newer.into();
+
+        if plan.is_newer && self.options.if_newer == IfNewer::Fail {
+            let reason =
+                "the destination has newer data, or data that the source may have forgotten";
+            outcome
+                .summary
+                .fail(name.into(), &error(ErrorCode::Unsafe, reason, ""));
+        }
+        outcome
+    }
+
+    async fn confirm_surplus(&self, rules: &Rules, name: &str) -> Result<Outcome> {
+        if !rules.deletes || name.is_empty() {
+            return Ok(Outcome::default());
+        }
+
+        let (originals, copies) = self.histories(name).await?;
+        if !originals.is_empty() {
+            return Ok(Outcome::default());
+        }
+        if let Some(directory) = nested_mirror(name).filter(|_| copies.is_empty()) {
+            let reason = format!(
+                "the destination contains another mirror in {directory}/, so nothing is removed"
+            );
+            return Err(error(
+                ErrorCode::Unsafe,
+                reason,
+                "give each bucket a prefix of its own",
+            ));
+        }
+        Ok(self.outcome_of(name, &plan(rules, &[], &copies, now_ms())))
+    }
+
+    async fn copy(&self, rules: &Rules, listed: &Listed, copy: Option<Listed>) -> Result<Outcome> {
         let name = &listed.name;
-        let index = self.index.as_ref().zip(copy_version);
-        if index.is_some_and(|(index, version)| index.matches(listed, version)) {
-            return Ok(Outcome::Unchanged);
+        let mut outcome = Outcome::default();
+        // What counts as equal depends on these rules too.
+        let copy = copy.map(|copy| {
+            format!(
+                "{} {} {}",
+                copy.version, rules.deletes, rules.destination.has_history
+            )
+        });
+        let index = self
+            .index
+            .as_ref()
+            .filter(|_| !rules.destination.has_lost_chunks)
+            .zip(copy);
+        if index
+            .as_ref()
+            .is_some_and(|(index, copy)| index.matches(listed, copy))
+        {
+            outcome.summary.unchanged = 1;
+            return Ok(outcome);
         }
+
+        outcome.summary.skipped = 1;
         if name.is_empty() || self.excluded.contains(name) {
-            return Ok(Outcome::Skipped);
+            return Ok(outcome);
         }
-        let (original, copy) =
-            tokio::join!(self.source.describe(name), self.destination.describe(name));
-        let original = match original? {
-            Some(original) => original,
-            None if listed.is_empty => return Ok(Outcome::Skipped),
-            None if !self.source.is_s3() => return Ok(Outcome::Vanished),
-            None => {
+        let (originals, copies) = self.histories(name).await?;
+        if originals.is_empty() {
+            outcome.has_vanished = !listed.is_empty;
+            if outcome.has_vanished && self.source.is_s3() {
                 return Err(error(
                     ErrorCode::NotFound,
                     "it was just removed, or its key has a control character, `//`, a `/` at either end, or a directory `.`, `..` or `.wmall`",
                     "rename it, or copy it to a gateway with an S3 client",
                 ));
             }
-        };
-        let copy = match copy {
-            Err(why) if why.code() == ErrorCode::Corrupt => None,
-            copy => copy?.filter(|copy| copy.is_copy_of(&original)),
-        };
-        if copy.is_some() && !self.options.verify {
-            index.inspect(|(index, version)| index.add(listed, version));
-            return Ok(Outcome::Unchanged);
+            return Ok(outcome);
         }
-        let _room = self
-            .window
-            .acquire_many(original.size.min(PART_BYTES) as u32)
-            .await;
-        if let Some(copy) = copy
-            && self.has_same_content(name, &original, &copy).await?
+
+        let plan = plan(rules, &originals, &copies, now_ms());
+        let mut outcome = self.outcome_of(name, &plan);
+        self.execute(rules, name, &plan, &mut outcome.summary)
+            .await?;
+
+        let summary = &mut outcome.summary;
+        summary.unchanged = u64::from(summary.copied + summary.updated + summary.newer == 0);
+        if rules.if_newer != IfNewer::Keep
+            && summary.unchanged == 1
+            && plan.removals.is_empty()
+            && plan.omitted == Omissions::default()
         {
-            return Ok(Outcome::Unchanged);
+            index.inspect(|(index, copy)| index.add(listed, copy));
         }
-        if !self.options.dry_run {
-            self.destination
-                .write(name, &original, self.source.read(name, &original).await?)
-                .await?;
-        }
-        Ok(Outcome::Copied(original.size))
+        Ok(outcome)
     }
 
-    async fn has_same_content(&self, name: &str, original: &Object, copy: &Object) -> Result<bool> {
-        let expected = match original.cid {
-            Some(cid) => cid,
-            None => cid_of(self.source.read(name, original).await?, original.chunk_size).await?,
-        };
-        Ok(cid_of(
-            self.destination.read(name, copy).await?,
-            original.chunk_size,
-        )
-        .await?
-            == expected)
+    /// Rewrites each lost version of a name from any original with its content.
+    async fn repair(&self, rules: &Rules, name: &str) -> Result<Outcome> {
+        let mut outcome = Outcome::default();
+        if name.is_empty() {
+            return Ok(outcome);
+        }
+
+        let (originals, copies) = self.histories(name).await?;
+        let mut plan = Plan::default();
+        for copy in copies {
+            let Some(stored) = &copy.object else {
+                continue;
+            };
+            let is_same = |object: &Object| object.cid == stored.cid || stored.is_copy_of(object);
+            match originals
+                .iter()
+                .find(|original| original.object.as_ref().is_some_and(is_same))
+            {
+                Some(original) => plan.matches.push((original.clone(), copy)),
+                None if self.destination.has_lost(stored).await? => {
+                    let reason = format!(
+                        "version {} is lost, and the source has no copy of it",
+                        copy.id
+                    );
+                    outcome
+                        .summary
+                        .fail(name.into(), &error(ErrorCode::NotFound, reason, ""));
+                }
+                None => {}
+            }
+        }
+
+        let summary = &mut outcome.summary;
+        self.execute(rules, name, &plan, summary).await?;
+        summary.unchanged = u64::from(summary.copied + summary.failed == 0);
+        Ok(outcome)
     }
 
-    async fn remove(
+    /// Repairs the damaged copies of a name, and makes the changes that remove nothing.
+    async fn execute(
         &self,
-        surplus: Vec<String>,
-        max: usize,
+        rules: &Rules,
+        name: &str,
+        plan: &Plan,
         summary: &mut MirrorSummary,
     ) -> Result<()> {
-        if surplus.len() > max {
+        let checks_copies = self.options.verify || rules.destination.has_lost_chunks;
+        for (original, copy) in plan.matches.iter().filter(|_| checks_copies) {
+            let Some((content, stored)) = original.object.as_ref().zip(copy.object.as_ref()) else {
+                continue;
+            };
+            let _room = self
+                .window
+                .acquire_many(content.size.min(PART_BYTES) as u32)
+                .await;
+            if self.is_intact(rules, content, stored).await? {
+                continue;
+            }
+
+            if !self.options.dry_run {
+                self.destination
+                    .repair(name, copy.origin, stored, content, &self.source)
+                    .await?;
+            }
+            summary.copied += 1;
+            summary.bytes += content.size;
+        }
+
+        for change in &plan.changes {
+            match change {
+                Change::Add(
+                    Version {
+                        object: Some(object),
+                        ..
+                    },
+                    _,
+                ) => {
+                    summary.copied += 1;
+                    summary.bytes += object.size;
+                }
+                _ => summary.updated += 1,
+            }
+        }
+        if !plan.changes.is_empty() && !self.options.dry_run {
+            let _room = self
+                .window
+                .acquire_many(summary.bytes.min(PART_BYTES) as u32)
+                .await;
+            self.destination
+                .apply(rules, name, &plan.changes, &self.source)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn is_intact(&self, rules: &Rules, original: &Object, copy: &Object) -> Result<bool> {
+        if rules.destination.has_lost_chunks && self.destination.has_lost(copy).await? {
+            return Ok(false);
+        }
+        if !self.options.verify {
+            return Ok(true);
+        }
+
+        let expected = match original.cid {
+            Some(cid) => cid,
+            None => cid_of(self.source.read(original).await?, original.chunk_size).await?,
+        };
+        match cid_of(self.destination.read(copy).await?, original.chunk_size).await {
+            Err(why) if matches!(why.code(), ErrorCode::Unavailable | ErrorCode::NotFound) => {
+                Ok(false)
+            }
+            found => Ok(found? == expected),
+        }
+    }
+
+    fn check_removals(&self, count: usize, summary: &MirrorSummary) -> Result<()> {
+        let max = self.options.max_delete.unwrap_or(0);
+        if count > max {
             let reason = format!(
                 "the source lacks more than {max} objects of the destination, so none was removed"
             );
@@ -359,23 +515,37 @@ impl Mirror {
                 "check that the source is complete; if it is, raise --max-delete",
             ));
         }
-        if !surplus.is_empty() && summary.copied + summary.unchanged == 0 {
+        if count > 0 && summary.copied + summary.unchanged + summary.updated == 0 {
             return Err(error(
                 ErrorCode::Unsafe,
                 "the source has no readable object, so nothing was removed",
                 "check the order of SOURCE and DEST",
             ));
         }
-        for name in surplus {
-            match if self.options.dry_run {
-                Ok(())
-            } else {
-                self.destination.remove(&name).await
-            } {
-                Ok(()) => summary.removed += 1,
-                Err(why) => summary.fail(name, &why),
-            }
-        }
         Ok(())
+    }
+
+    /// Compares a name again, and returns the number of its removals.
+    async fn remove(&self, rules: &Rules, name: &str) -> Result<u64> {
+        let (originals, copies) = self.histories(name).await?;
+        let plan = plan(rules, &originals, &copies, now_ms());
+        if self.options.dry_run {
+            return Ok(plan.removals.len() as u64);
+        }
+
+        // A change since the first comparison waits for the next pass.
+        if plan.is_newer
+            || plan
+                .changes
+                .iter()
+                .any(|change| matches!(change, Change::Add(..)))
+        {
+            return Ok(0);
+        }
+        self.source.check_reviewed().await?;
+        self.destination
+            .apply(rules, name, &plan.removals, &self.source)
+            .await?;
+        Ok(plan.removals.len() as u64)
     }
 }

@@ -1,33 +1,40 @@
 //! A bucket of an S3 service, as one side of a mirror.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::path::Path;
-use object_store::{
-    Attribute, ClientConfigKey, GetOptions, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig,
-};
+use object_store::{Attribute, GetOptions, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig};
 use wmall_client_store::ClientError;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
+use wmall_proto::versions::Versioning;
 use wmall_proto::{ErrorCode, codec};
 
-use crate::object::{Content, Listed, Object, Result, Settings, check_keyring, cid_of, error};
+use crate::listing::paired;
+use crate::object::{
+    Content, Listed, Object, Preparation, Result, Settings, Status, Version, check_sealed,
+    choose_keyring, cid_of, error,
+};
+use crate::s3_foreign::{Service, lock_of};
 use crate::s3_format::{OWN, decode_settings, encode_settings, foreign, key_of, name_of, native};
-use crate::s3_responses::{Connector, Expires};
+use crate::s3_responses::{Connector, RawHeaders};
 
 /// Bytes per request. An upload uses larger parts if it would need more than `MAX_PARTS`.
 pub(crate) const PART_BYTES: u64 = 8 << 20;
 const MAX_PARTS: u64 = 10_000;
 /// Encoded attributes up to this size are stored as user metadata, and larger ones as an object.
 const MAX_INLINE_BYTES: usize = 600;
-const MAX_OWN_BYTES: u64 = 1 << 20;
+const MAX_OWN_BYTES: usize = 32 << 20;
+const MAX_KEY_BYTES: usize = 1024;
 const SETTINGS: &str = "bucket.json";
 
 const CID: &str = "wmall-cid";
+const ORIGIN: &str = "wmall-origin";
 const CHUNK_SIZE: &str = "wmall-chunk-size";
 const ATTRIBUTES: &str = "wmall-attributes";
 const ATTRIBUTES_HASH: &str = "wmall-attributes-hash";
@@ -69,7 +76,11 @@ fn found<T>(result: object_store::Result<T>) -> Result<Option<T>> {
     }
 }
 
-fn damaged(what: &str) -> ClientError {
+fn path(key: String) -> Result<Path> {
+    Path::parse(key).map_err(|why| failed(why.into()))
+}
+
+pub(crate) fn damaged(what: &str) -> ClientError {
     error(
         ErrorCode::Corrupt,
         format!("{what} on the S3 service is damaged"),
@@ -85,6 +96,9 @@ pub(crate) fn nested_mirror(name: &str) -> Option<&str> {
 pub(crate) struct S3Bucket {
     store: AmazonS3,
     prefix: String,
+    /// The start of `prefix` at which the mirror begins. `None` if no mirror has written here.
+    root: Mutex<Option<String>>,
+    pub(crate) service: Service,
     pub(crate) label: String,
 }
 
@@ -133,146 +147,282 @@ impl S3Bucket {
         let builder = builder
             .with_bucket_name(bucket)
             .with_http_connector(Connector)
-            .with_allow_http(endpoint.is_some_and(|url| url.starts_with("http://")))
-            // A request carries one part, which may share a slow link with others.
-            .with_config(Key::Client(ClientConfigKey::Timeout), "10m")
+            .with_allow_http(
+                endpoint
+                    .as_ref()
+                    .is_some_and(|url| url.starts_with("http://")),
+            )
             .with_retry(RetryConfig {
                 max_retries: 5,
                 retry_timeout: Duration::from_secs(60),
                 ..RetryConfig::default()
             });
+        // Amazon S3 rejects an upload without a checksum if the bucket has a default retention.
+        let builder = match builder.get_config_value(&Key::Checksum) {
+            Some(_) => builder,
+            None => builder.with_checksum_algorithm(Checksum::SHA256),
+        };
+
+        let store = builder.clone().build().map_err(failed)?;
+        let service =
+            Service::new(&builder, &store, endpoint.as_deref(), bucket).map_err(failed)?;
         Ok(Self {
-            store: builder.build().map_err(failed)?,
+            store,
             prefix,
+            root: Mutex::default(),
+            service,
             label,
         })
     }
 
-    fn path(&self, key: &str) -> Result<Path> {
-        Path::parse(format!("{}{key}", self.prefix)).map_err(|why| failed(why.into()))
+    fn root(&self) -> Option<String> {
+        self.root
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
-    async fn read_own(&self, name: &str) -> Result<Option<Bytes>> {
-        match found(self.store.get(&self.path(&format!("{OWN}/{name}"))?).await)? {
-            Some(found) if found.meta.size > MAX_OWN_BYTES => Err(damaged(name)),
+    fn set_root(&self, root: Option<&str>) {
+        *self.root.lock().unwrap_or_else(PoisonError::into_inner) = root.map(String::from);
+    }
+
+    pub(crate) fn is_mirror(&self) -> bool {
+        self.root().is_some()
+    }
+
+    /// Returns the part of the prefix that lies within the mirror.
+    fn directory(&self) -> &str {
+        self.root().map_or("", |root| &self.prefix[root.len()..])
+    }
+
+    fn own_key(&self, name: &str) -> String {
+        format!(
+            "{}{OWN}/{name}",
+            self.root().as_ref().unwrap_or(&self.prefix)
+        )
+    }
+
+    /// Returns where a name's current object is.
+    pub(crate) fn object_path(&self, name: &str) -> Result<Path> {
+        path(format!("{}{}", self.prefix, key_of(name)))
+    }
+
+    /// Returns where the list of a name's versions is.
+    pub(crate) fn record_path(&self, name: &str) -> Result<Path> {
+        path(self.records_prefix() + &key_of(name))
+    }
+
+    fn records_prefix(&self) -> String {
+        self.own_key(&format!("names/{}", self.directory()))
+    }
+
+    /// Returns where the content of a noncurrent version is.
+    pub(crate) fn archive_path(&self, name: &str, origin: u64) -> Result<Path> {
+        let hash = blake3::hash(format!("{}{}", self.directory(), key_of(name)).as_bytes());
+        path(self.own_key(&format!("versions/{hash}-{origin}")))
+    }
+
+    pub(crate) async fn read_own(&self, path: &Path) -> Result<Option<Bytes>> {
+        if path.as_ref().len() > MAX_KEY_BYTES {
+            return Ok(None);
+        }
+        match found(self.store.get(path).await)? {
             Some(found) => found.bytes().await.map(Some).map_err(failed),
             None => Ok(None),
         }
     }
 
-    async fn write_own(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
+    pub(crate) async fn write_own(&self, path: &Path, bytes: Vec<u8>) -> Result<()> {
+        if bytes.len() > MAX_OWN_BYTES {
+            return Err(error(
+                ErrorCode::OutOfBounds,
+                "the copy has too many versions of this name",
+                "expire old versions, and mirror with --delete",
+            ));
+        }
         self.store
-            .put(&self.path(&format!("{OWN}/{name}"))?, bytes.into())
+            .put(path, bytes.into())
             .await
             .map(drop)
             .map_err(failed)
     }
 
-    /// Returns `None` if no mirror has written to this prefix.
-    pub(crate) async fn settings(&self) -> Result<Option<Settings>> {
-        let stored = self.read_own(SETTINGS).await?;
-        stored
-            .map(|bytes| decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS)))
-            .transpose()
+    /// Returns the root and the settings of the innermost mirror that contains the prefix.
+    async fn find_mirror(&self) -> Result<Option<(&str, Settings)>> {
+        let parents = self
+            .prefix
+            .rmatch_indices('/')
+            .map(|(end, _)| &self.prefix[..=end]);
+        for root in Vec::from_iter(parents.chain([""])) {
+            match self
+                .read_own(&path(format!("{root}{OWN}/{SETTINGS}"))?)
+                .await
+            {
+                Ok(Some(bytes)) => {
+                    return Ok(Some((
+                        root,
+                        decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS))?,
+                    )));
+                }
+                // A key that is limited to its own prefix cannot see the parents.
+                Err(why) if why.code() != ErrorCode::Denied || root == self.prefix => {
+                    return Err(why);
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
     }
 
-    /// Returns the settings for a copy. An empty source is more likely a mistyped one.
-    pub(crate) async fn source_settings(&self) -> Result<Settings> {
-        match self.settings().await? {
-            Some(settings) => Ok(settings),
-            None if self.list().try_next().await?.is_some() => Ok(Settings {
-                name: String::new(),
-                rules: Default::default(),
-                keyring: None,
-            }),
-            None => Err(error(
+    fn status(&self, settings: Settings) -> Status {
+        Status {
+            directory: self.directory().into(),
+            has_history: self.is_mirror() && settings.versioning != Versioning::Off,
+            stores_locks: true,
+            has_lost_chunks: false,
+            settings,
+        }
+    }
+
+    /// An empty source is more likely a mistyped one.
+    pub(crate) async fn source_status(&self) -> Result<Status> {
+        let (root, settings) = self.find_mirror().await?.unzip();
+        self.set_root(root);
+        if root != Some(&self.prefix) && self.list().try_next().await?.is_none() {
+            return Err(error(
                 ErrorCode::NotFound,
                 format!("{} has no objects", self.label),
                 "check the bucket and the prefix",
-            )),
+            ));
         }
+
+        Ok(self.status(match settings {
+            Some(settings) => settings,
+            None => Settings {
+                versioning: self.service.versioning().await?,
+                ..Settings::default()
+            },
+        }))
     }
 
-    /// Rejects a prefix inside another bucket's mirror. A key that is limited to its own prefix cannot see one.
-    async fn check_not_nested(&self, bucket: &str) -> Result<()> {
-        let mut parent = String::new();
-        for directory in self.prefix.split_inclusive('/') {
-            let key = format!("{parent}{OWN}/{SETTINGS}");
-            let path = Path::parse(&key).map_err(|why| failed(why.into()))?;
-            let stored = match self.store.get_range(&path, 0..MAX_OWN_BYTES).await {
-                Err(object_store::Error::PermissionDenied { .. }) => None,
-                stored => found(stored)?,
-            };
-            if stored
-                .and_then(|bytes| decode_settings(&bytes))
-                .is_some_and(|outer| outer.name != bucket)
-            {
-                let hint = format!(
-                    "choose a prefix outside it, or delete {key} if that mirror is retired"
-                );
-                return Err(error(
-                    ErrorCode::AlreadyExists,
-                    format!("{} lies inside another mirror", self.label),
-                    &hint,
-                ));
-            }
-            parent += directory;
+    pub(crate) async fn count_foreign_versions(&self, status: &Status) -> Result<u64> {
+        if self.is_mirror() || status.settings.versioning == Versioning::Off {
+            return Ok(0);
         }
-        Ok(())
+        self.service.count_noncurrent(&self.prefix).await
     }
 
-    pub(crate) async fn prepare(&self, wanted: &Settings) -> Result<()> {
-        let current = self.settings().await?;
-        if current.as_ref() == Some(wanted) {
-            return Ok(());
-        }
-        if let Some(other) = current
+    pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
+        let mut settings = wanted.source.settings.clone();
+        let mut found = self.find_mirror().await?;
+        if let Some((root, other)) = found
             .as_ref()
-            .filter(|current| current.name != wanted.name)
+            .filter(|(_, other)| other.name != settings.name)
         {
-            let reason = format!("{} is the mirror of bucket {}", self.label, other.name);
-            return Err(error(
+            return Err(self.taken(root, &other.name));
+        }
+
+        // A directory that is not at its place in the outer mirror becomes a mirror of its own.
+        found.take_if(|(root, _)| {
+            !["", &wanted.source.directory].contains(&&self.prefix[root.len()..])
+        });
+        let (root, current) = found.unzip();
+        self.set_root(Some(root.unwrap_or(&self.prefix)));
+        check_sealed(wanted.source, &settings.name, self.directory())?;
+
+        let before = current.clone().unwrap_or_default();
+        settings.keyring =
+            choose_keyring(&settings, before.keyring.as_deref(), wanted.keeps_newer)?;
+        // Only a restore of the source's metadata takes these settings back.
+        settings.rules.retention_ms = settings.rules.retention_ms.max(before.rules.retention_ms);
+        settings.versioning = match (before.versioning, settings.versioning) {
+            (_, locking @ Versioning::Locking(_)) | (locking @ Versioning::Locking(_), _) => {
+                locking
+            }
+            (versioning, Versioning::Off) | (_, versioning) => versioning,
+        };
+
+        if current.as_ref() != Some(&settings) && !wanted.is_dry_run {
+            self.write_own(&path(self.own_key(SETTINGS))?, encode_settings(&settings))
+                .await?;
+        }
+        Ok(self.status(settings))
+    }
+
+    /// Returns the error for a prefix that belongs to the mirror of another bucket.
+    fn taken(&self, root: &str, bucket: &str) -> ClientError {
+        if root == self.prefix {
+            let reason = format!("{} is the mirror of bucket {bucket}", self.label);
+            return error(
                 ErrorCode::AlreadyExists,
                 reason,
                 "give each bucket a prefix of its own",
-            ));
+            );
         }
-        if current.is_none() {
-            self.check_not_nested(&wanted.name).await?;
-        }
-        check_keyring(
-            &wanted.name,
-            current.and_then(|current| current.keyring).as_deref(),
-            wanted.keyring.as_deref(),
-        )?;
-        self.write_own(SETTINGS, encode_settings(wanted)).await
+
+        let hint = format!(
+            "choose a prefix outside it, or delete {root}{OWN}/{SETTINGS} if that mirror is retired"
+        );
+        error(
+            ErrorCode::AlreadyExists,
+            format!("{} lies inside another mirror", self.label),
+            &hint,
+        )
     }
 
-    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
-        let all = stream::iter([self.path("")])
+    fn list_under(&self, prefix: String) -> BoxStream<'_, Result<Listed>> {
+        let all = stream::iter([path(prefix.clone())])
             .map_ok(|prefix| self.store.list(Some(&prefix)).map_err(failed))
             .try_flatten();
-        all.try_filter_map(move |meta| async move {
+        all.try_filter_map(move |meta| {
             let name = meta
                 .location
                 .as_ref()
-                .strip_prefix(&self.prefix)
+                .strip_prefix(&prefix)
                 .and_then(name_of);
-            Ok(name.map(|name| Listed {
+            std::future::ready(Ok(name.map(|name| Listed {
                 name,
                 is_empty: meta.size == 0,
+                is_current: true,
                 version: format!("{:?} {} {}", meta.e_tag, meta.size, meta.last_modified),
-            }))
+            })))
         })
         .boxed()
     }
 
-    pub(crate) async fn describe(&self, name: &str) -> Result<Option<Object>> {
+    /// Lists the names that have a current object or a record.
+    pub(crate) fn list(&self) -> BoxStream<'_, Result<Listed>> {
+        let objects = self.list_under(self.prefix.clone());
+        if !self.is_mirror() {
+            return objects;
+        }
+
+        let pairs = paired([objects, self.list_under(self.records_prefix())]);
+        pairs
+            .try_filter_map(|pair| {
+                std::future::ready(Ok(match pair {
+                    (Some(object), Some(record)) => Some(Listed {
+                        version: object.version + &record.version,
+                        ..object
+                    }),
+                    (None, Some(record)) => Some(Listed {
+                        is_empty: true,
+                        is_current: false,
+                        ..record
+                    }),
+                    (object, None) => object,
+                }))
+            })
+            .boxed()
+    }
+
+    /// Describes the object at a path. Only an object that no mirror wrote comes with its lock.
+    pub(crate) async fn describe(&self, location: &Path) -> Result<Option<Version>> {
         let head = GetOptions {
             head: true,
             ..GetOptions::default()
         };
-        let Some(head) = found(self.store.get_opts(&self.path(&key_of(name))?, head).await)? else {
+        let Some(head) = found(self.store.get_opts(location, head).await)? else {
             return Ok(None);
         };
         let own = |name: &'static str| {
@@ -281,24 +431,34 @@ impl S3Bucket {
                 .map(|value| value.to_string())
         };
         let invalid = || damaged("the object's metadata");
-        let mut object = Object {
+
+        let stored_at = head.meta.last_modified.timestamp_micros().max(1) as u64;
+        let mut version = Version {
+            origin: own(ORIGIN)
+                .and_then(|text| text.parse().ok())
+                .unwrap_or(stored_at),
+            is_undated: own(CID).is_some() && own(ORIGIN).is_none(),
+            ..Version::default()
+        };
+        let object = version.object.insert(Object {
             size: head.meta.size,
             cid: None,
             chunk_size: DEFAULT_CHUNK_SIZE,
             attributes: None,
             s3_etag: head.meta.e_tag.clone(),
-        };
+            s3_path: Some(location.clone()),
+        });
+
         let Some(cid) = own(CID) else {
-            let expires = head.extensions.get().cloned().map(|Expires(value)| value);
-            return Ok(Some(Object {
-                attributes: Some(foreign(
-                    object.s3_etag.as_deref().unwrap_or_default(),
-                    &head.attributes,
-                    expires,
-                )),
-                ..object
-            }));
+            let RawHeaders(headers) = head.extensions.get().cloned().unwrap_or_default();
+            object.attributes = Some(foreign(
+                object.s3_etag.as_deref().unwrap_or_default(),
+                &headers,
+            ));
+            version.properties.lock = lock_of(&headers);
+            return Ok(Some(version));
         };
+
         object.cid = Some(cid.parse().map_err(|_| invalid())?);
         object.chunk_size = own(CHUNK_SIZE)
             .and_then(|size| size.parse().ok())
@@ -306,25 +466,33 @@ impl S3Bucket {
         let encoded = match (own(ATTRIBUTES), own(ATTRIBUTES_HASH)) {
             (Some(text), _) => BASE64.decode(text.as_bytes()).ok(),
             (None, Some(hash)) => self
-                .read_own(&format!("attributes/{hash}"))
+                .read_own(&self.attributes_path(&hash)?)
                 .await?
                 .filter(|bytes| blake3::hash(bytes).to_string() == hash)
                 .map(Vec::from),
-            (None, None) => return Ok(Some(object)),
+            (None, None) => return Ok(Some(version)),
         };
         object.attributes = Some(
             encoded
                 .and_then(|bytes| codec::decode(&bytes).ok())
                 .ok_or_else(invalid)?,
         );
-        Ok(Some(object))
+        Ok(Some(version))
     }
 
-    pub(crate) fn read(&self, name: &str, object: &Object) -> Result<Content<'_>> {
-        let path = self.path(&key_of(name))?;
-        let Object { size, s3_etag, .. } = object.clone();
+    fn attributes_path(&self, hash: &str) -> Result<Path> {
+        path(self.own_key(&format!("attributes/{hash}")))
+    }
+
+    pub(crate) fn read(&self, object: &Object) -> Content<'_> {
+        let Object {
+            size,
+            s3_etag,
+            s3_path,
+            ..
+        } = object.clone();
         let parts = (0..size).step_by(PART_BYTES as usize).map(move |start| {
-            let path = path.clone();
+            let path = s3_path.clone().unwrap_or_default();
             let options = GetOptions {
                 if_match: s3_etag.clone(),
                 range: Some((start..size.min(start + PART_BYTES)).into()),
@@ -332,15 +500,16 @@ impl S3Bucket {
             };
             async move { self.store.get_opts(&path, options).await?.bytes().await }
         });
-        Ok(stream::iter(parts).buffered(2).map_err(failed).boxed())
+        stream::iter(parts).buffered(2).map_err(failed).boxed()
     }
 
-    async fn metadata(&self, object: &Object) -> Result<object_store::Attributes> {
+    async fn metadata(&self, origin: u64, object: &Object) -> Result<object_store::Attributes> {
         let mut all = object.attributes.as_ref().map(native).unwrap_or_default();
         let mut set = |name: &'static str, value: String| {
             drop(all.insert(Attribute::Metadata(name.into()), value.into()))
         };
         object.cid.iter().for_each(|cid| set(CID, cid.to_string()));
+        set(ORIGIN, origin.to_string());
         set(CHUNK_SIZE, object.chunk_size.to_string());
         match object.attributes.as_ref().map(codec::encode) {
             Some(bytes) if bytes.len() <= MAX_INLINE_BYTES => {
@@ -348,7 +517,7 @@ impl S3Bucket {
             }
             Some(bytes) => {
                 let hash = blake3::hash(&bytes).to_string();
-                self.write_own(&format!("attributes/{hash}"), bytes).await?;
+                self.write_own(&self.attributes_path(&hash)?, bytes).await?;
                 set(ATTRIBUTES_HASH, hash);
             }
             None => {}
@@ -359,22 +528,22 @@ impl S3Bucket {
     /// Uploads an object, and reads it back to check its CID.
     pub(crate) async fn write(
         &self,
-        name: &str,
+        path: &Path,
+        origin: u64,
         object: &Object,
         content: Content<'_>,
     ) -> Result<()> {
-        let path = self.path(&key_of(name))?;
-        let metadata = self.metadata(object).await?;
+        let metadata = self.metadata(origin, object).await?;
         if object.size <= PART_BYTES {
             let payload = PutPayload::from_iter(content.try_collect::<Vec<_>>().await?);
             self.store
-                .put_opts(&path, payload, metadata.into())
+                .put_opts(path, payload, metadata.into())
                 .await
                 .map_err(failed)?;
         } else {
             let mut upload = self
                 .store
-                .put_multipart_opts(&path, metadata.into())
+                .put_multipart_opts(path, metadata.into())
                 .await
                 .map_err(failed)?;
             let parts = in_parts(
@@ -393,19 +562,30 @@ impl S3Bucket {
             }
             upload.complete().await.map_err(failed)?;
         }
-        if Some(cid_of(self.read(name, object)?, object.chunk_size).await?) == object.cid {
+
+        let written = object.at(path);
+        let cid = cid_of(self.read(&written), object.chunk_size).await?;
+        if object.cid.is_none_or(|expected| expected == cid) {
             return Ok(());
         }
-        // Its metadata would pass for that of a good copy, and the mirror may lack the right to delete.
-        self.store
-            .put(&path, PutPayload::new())
-            .await
-            .map_err(failed)
-            .and(Err(damaged("the new copy")))
+
+        self.invalidate(path).await?;
+        Err(damaged("the new copy"))
     }
 
-    pub(crate) async fn remove(&self, name: &str) -> Result<()> {
-        found(self.store.delete(&self.path(&key_of(name))?).await).map(drop)
+    /// Keeps a damaged copy from passing for a good one. The mirror may lack the right to delete.
+    pub(crate) async fn invalidate(&self, path: &Path) -> Result<()> {
+        let invalid =
+            object_store::Attributes::from_iter([(Attribute::Metadata(CID.into()), "damaged")]);
+        self.store
+            .put_opts(path, PutPayload::new(), invalid.into())
+            .await
+            .map(drop)
+            .map_err(failed)
+    }
+
+    pub(crate) async fn remove(&self, path: &Path) -> Result<()> {
+        found(self.store.delete(path).await).map(drop)
     }
 }
 

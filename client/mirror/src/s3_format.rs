@@ -5,8 +5,10 @@ use object_store::Attribute;
 use serde::{Deserialize, Serialize};
 use wmall_proto::attributes::Attributes;
 use wmall_proto::pool::BucketRules;
+use wmall_proto::versions::Versioning;
+use wmall_proto::{FileId, codec};
 
-use crate::object::Settings;
+use crate::object::{Object, Settings, Version};
 
 /// The directory of the mirror's own objects.
 pub(crate) const OWN: &str = ".wmall";
@@ -82,24 +84,16 @@ pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
 }
 
 /// Returns the attributes of an object that no mirror wrote.
-pub(crate) fn foreign(
-    etag: &str,
-    native: &object_store::Attributes,
-    expires: Option<Vec<u8>>,
-) -> Attributes {
-    let name = |attribute: &Attribute| match attribute {
-        Attribute::Metadata(name) => Some(format!("{USER_METADATA}{name}")),
-        _ => CONTENT_HEADERS
-            .into_iter()
-            .find(|(_, known)| known == attribute)
-            .map(|(name, _)| name.into()),
+pub(crate) fn foreign(etag: &str, response: &hyper::HeaderMap) -> Attributes {
+    let is_stored = |name: &str| {
+        name == "expires"
+            || name.starts_with(USER_METADATA)
+            || CONTENT_HEADERS.iter().any(|(known, _)| *known == name)
     };
-    let mut headers = Vec::from_iter(
-        native
-            .iter()
-            .filter_map(|(attribute, value)| Some((name(attribute)?, value.as_bytes().to_vec()))),
-    );
-    headers.extend(expires.map(|value| ("expires".into(), value)));
+    let stored = response.iter().filter(|(name, _)| is_stored(name.as_str()));
+
+    let mut headers =
+        Vec::from_iter(stored.map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())));
     headers.sort();
     Attributes {
         etag: etag.trim_matches('"').into(),
@@ -113,6 +107,7 @@ struct StoredSettings {
     retention_ms: u64,
     undelete_ms: u64,
     keyring: Option<String>,
+    versioning: Option<String>,
 }
 
 pub(crate) fn encode_settings(
@@ -120,6 +115,7 @@ pub(crate) fn encode_settings(
         name,
         rules,
         keyring,
+        versioning,
     }: &Settings,
 ) -> Vec<u8> {
     let stored = StoredSettings {
@@ -127,6 +123,7 @@ pub(crate) fn encode_settings(
         retention_ms: rules.retention_ms,
         undelete_ms: rules.undelete_ms,
         keyring: keyring.as_ref().map(|bytes| BASE64.encode(bytes)),
+        versioning: Some(BASE64.encode(&codec::encode(versioning))),
     };
     serde_json::to_vec(&stored).unwrap_or_default()
 }
@@ -137,6 +134,7 @@ pub(crate) fn decode_settings(bytes: &[u8]) -> Option<Settings> {
         retention_ms,
         undelete_ms,
         keyring,
+        versioning,
     } = serde_json::from_slice(bytes).ok()?;
     let keyring = keyring
         .map(|text| BASE64.decode(text.as_bytes()))
@@ -150,7 +148,72 @@ pub(crate) fn decode_settings(bytes: &[u8]) -> Option<Settings> {
             ..BucketRules::default()
         },
         keyring,
+        versioning: match versioning {
+            Some(text) => codec::decode(&from_base64(&text)?).ok()?,
+            None => Versioning::Off,
+        },
     })
+}
+
+fn from_base64(text: &str) -> Option<Vec<u8>> {
+    BASE64.decode(text.as_bytes()).ok()
+}
+
+/// An entry of a name's record.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredVersion {
+    origin: u64,
+    /// `None` for a delete marker.
+    content: Option<StoredContent>,
+    properties: String,
+    /// Whether the content is among the mirror's own objects. Otherwise it is under the name itself.
+    pub(crate) archived: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredContent {
+    cid: Option<FileId>,
+    size: u64,
+    chunk_size: u32,
+    attributes: String,
+}
+
+impl StoredVersion {
+    pub(crate) fn new(version: &Version, archived: bool) -> Self {
+        let content = version.object.as_ref().map(|object| StoredContent {
+            cid: object.cid,
+            size: object.size,
+            chunk_size: object.chunk_size,
+            attributes: BASE64.encode(&codec::encode(&object.attributes)),
+        });
+        Self {
+            origin: version.origin,
+            content,
+            properties: BASE64.encode(&codec::encode(&version.properties)),
+            archived,
+        }
+    }
+
+    /// Returns the version, without the location of its content.
+    pub(crate) fn decode(&self) -> Option<Version> {
+        let object = match &self.content {
+            None => None,
+            Some(content) => Some(Object {
+                size: content.size,
+                cid: content.cid,
+                chunk_size: content.chunk_size,
+                attributes: codec::decode(&from_base64(&content.attributes)?).ok()?,
+                s3_etag: None,
+                s3_path: None,
+            }),
+        };
+        Some(Version {
+            origin: self.origin,
+            object,
+            properties: codec::decode(&from_base64(&self.properties)?).ok()?,
+            ..Version::default()
+        })
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Prepares the responses of an S3 service for `object_store`, which drops `Expires`, quotes errors as XML, and rejects
-//! a whole listing because of one key that it cannot address.
+//! Prepares the responses of an S3 service for `object_store`, which drops some headers, quotes errors as
+//! XML, and rejects non-ASCII headers, or a whole listing because of one key that it cannot address.
 
 use async_trait::async_trait;
 use object_store::ClientOptions;
@@ -14,9 +14,12 @@ use crate::s3_format::key_of;
 
 const MAX_ERROR_CHARS: usize = 300;
 
-/// The header `Expires`, in the extensions of a response.
-#[derive(Clone)]
-pub(crate) struct Expires(pub(crate) Vec<u8>);
+/// A request fails once it has neither sent nor received anything for this long.
+const STALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// All headers of a response, in its extensions.
+#[derive(Clone, Default)]
+pub(crate) struct RawHeaders(pub(crate) hyper::HeaderMap);
 
 #[derive(Debug)]
 pub(crate) struct Connector;
@@ -24,7 +27,7 @@ pub(crate) struct Connector;
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(Adapter(
-            ReqwestConnector::default().connect(options)?,
+            ReqwestConnector::default().connect(&options.clone().with_timeout_disabled())?,
         )))
     }
 }
@@ -41,18 +44,24 @@ impl HttpService for Adapter {
             .unwrap_or_default()
             .split('&')
             .any(|pair| pair == "list-type=2");
-        let (mut head, body) = self.0.execute(request).await?.into_parts();
-        if let Some(value) = head.headers.get("expires") {
-            head.extensions.insert(Expires(value.as_bytes().to_vec()));
+        let (mut head, body) = crate::s3_progress::execute(&self.0, request, STALL_TIMEOUT)
+            .await?
+            .into_parts();
+
+        let raw = head.headers.clone();
+        for (name, _) in raw.iter().filter(|(_, value)| value.to_str().is_err()) {
+            head.headers.remove(name);
         }
+        head.extensions.insert(RawHeaders(raw));
+
         let rewrite = match head.status.is_success() {
             false => error_text,
             true if is_listing => with_addressable_keys,
-            true => return Ok(HttpResponse::from_parts(head, body)),
+            true => return Ok(HttpResponse::from_parts(head, body.into())),
         };
         Ok(HttpResponse::from_parts(
             head,
-            rewrite(&String::from_utf8_lossy(&body.bytes().await?)).into(),
+            rewrite(&String::from_utf8_lossy(&body)).into(),
         ))
     }
 }

@@ -1,13 +1,18 @@
 //! The source or the destination of a mirror.
 
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use wmall_client_store::Client;
+use wmall_proto::BucketName;
 use wmall_proto::health::MirrorReport;
-use wmall_proto::{BucketName, PoolName};
 
 use crate::cluster::ClusterBucket;
-use crate::object::{Content, Listed, Object, Result, Settings};
+use crate::object::{
+    Change, Content, Listed, Object, Preparation, Reader, Result, Status, Version,
+};
+use crate::plan::Rules;
 use crate::s3::S3Bucket;
+use crate::s3_history::History;
 
 /// A bucket, or a directory in one.
 pub struct Side {
@@ -17,7 +22,7 @@ pub struct Side {
 
 enum Store {
     Cluster(ClusterBucket),
-    S3(S3Bucket),
+    S3(Box<S3Bucket>),
 }
 
 fn directory(prefix: &str) -> String {
@@ -38,11 +43,7 @@ impl Side {
         let prefix = directory(prefix);
         let label = format!("{:.8}:{bucket}/{prefix}", client.status().await?.cluster);
         Ok(Self {
-            store: Store::Cluster(ClusterBucket {
-                client,
-                bucket,
-                prefix,
-            }),
+            store: Store::Cluster(ClusterBucket::new(client, bucket, prefix)),
             label,
         })
     }
@@ -56,7 +57,7 @@ impl Side {
         let side = S3Bucket::from_env(bucket, directory(prefix))?;
         Ok(Self {
             label: side.label.clone(),
-            store: Store::S3(side),
+            store: Store::S3(side.into()),
         })
     }
 
@@ -64,27 +65,58 @@ impl Side {
         matches!(self.store, Store::S3(_))
     }
 
-    pub(crate) async fn report(&self, name: &str, report: Option<MirrorReport>) -> Result<()> {
-        let Store::Cluster(side) = &self.store else {
-            return Ok(());
-        };
-        side.client
-            .report_mirror(side.bucket.clone(), name.into(), report)
-            .await
-    }
-
-    pub(crate) async fn settings(&self) -> Result<Settings> {
+    pub(crate) async fn report(&self, name: &str, report: MirrorReport) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.source_settings().await,
-            Store::S3(side) => side.source_settings().await,
+            Store::Cluster(side) => side.report(name, report).await,
+            Store::S3(_) => Ok(()),
         }
     }
 
-    /// Creates a missing bucket of a cluster, and updates the keyring.
-    pub(crate) async fn prepare(&self, wanted: &Settings, pool: Option<&PoolName>) -> Result<()> {
+    pub(crate) async fn check_reviewed(&self) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.prepare(wanted, pool).await,
+            Store::Cluster(side) => side.client.check_reviewed().await,
+            Store::S3(_) => Ok(()),
+        }
+    }
+
+    pub(crate) async fn unreconciled_before_ms(&self, mirror: &str) -> Result<u64> {
+        match &self.store {
+            Store::Cluster(side) => side.unreconciled_before_ms(mirror).await,
+            Store::S3(_) => Ok(0),
+        }
+    }
+
+    /// Returns the state of a source.
+    pub(crate) async fn status(&self) -> Result<Status> {
+        match &self.store {
+            Store::Cluster(side) => side.source_status().await,
+            Store::S3(side) => side.source_status().await,
+        }
+    }
+
+    /// Creates a missing bucket of a cluster, updates the keyring, and returns the state of a destination.
+    pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
+        match &self.store {
+            Store::Cluster(side) => side.prepare(wanted).await,
             Store::S3(side) => side.prepare(wanted).await,
+        }
+    }
+
+    pub(crate) async fn is_protected(&self, status: &Status) -> bool {
+        match &self.store {
+            Store::Cluster(_) => status.settings.versioning.protects(&status.settings.rules),
+            Store::S3(side) => side
+                .service
+                .versioning()
+                .await
+                .is_ok_and(|versioning| versioning.protects(&Default::default())),
+        }
+    }
+
+    pub(crate) async fn count_unreadable_versions(&self, status: &Status) -> Result<u64> {
+        match &self.store {
+            Store::Cluster(_) => Ok(0),
+            Store::S3(side) => side.count_foreign_versions(status).await,
         }
     }
 
@@ -95,36 +127,80 @@ impl Side {
         }
     }
 
-    pub(crate) async fn describe(&self, name: &str) -> Result<Option<Object>> {
+    /// Returns a name's versions in a source.
+    pub(crate) async fn history(&self, name: &str) -> Result<Vec<Version>> {
         match &self.store {
-            Store::Cluster(side) => side.describe(name).await,
-            Store::S3(side) => side.describe(name).await,
+            Store::Cluster(side) => side.history(name).await,
+            Store::S3(side) => Ok(History::of_source(side, name).await?.versions),
         }
     }
 
-    pub(crate) async fn read(&self, name: &str, object: &Object) -> Result<Content<'_>> {
+    /// Returns a name's versions in a destination, without those whose metadata is damaged.
+    pub(crate) async fn copies(&self, name: &str) -> Result<Vec<Version>> {
+        match &self.store {
+            Store::Cluster(side) => side.history(name).await,
+            Store::S3(side) => Ok(History::of_destination(side, name).await?.versions),
+        }
+    }
+
+    pub(crate) async fn read(&self, object: &Object) -> Result<Content<'_>> {
         match &self.store {
             Store::Cluster(side) => side.read(object).await,
-            Store::S3(side) => side.read(name, object),
+            Store::S3(side) => Ok(side.read(object)),
         }
     }
 
-    pub(crate) async fn write(
+    pub(crate) async fn has_lost(&self, object: &Object) -> Result<bool> {
+        match &self.store {
+            Store::Cluster(side) => side.has_lost(object).await,
+            Store::S3(_) => Ok(false),
+        }
+    }
+
+    /// Writes the content of a damaged copy again.
+    pub(crate) async fn repair(
         &self,
         name: &str,
-        object: &Object,
-        content: Content<'_>,
+        origin: u64,
+        copy: &Object,
+        original: &Object,
+        source: &Self,
     ) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.write(name, object, content).await,
-            Store::S3(side) => side.write(name, object, content).await,
+            Store::Cluster(side) => side.repair(name, copy, original, source).await,
+            Store::S3(side) => {
+                side.write(
+                    &copy.s3_path.clone().unwrap_or_default(),
+                    origin,
+                    original,
+                    source.read(original).await?,
+                )
+                .await
+            }
         }
     }
 
-    pub(crate) async fn remove(&self, name: &str) -> Result<()> {
+    pub(crate) async fn apply(
+        &self,
+        rules: &Rules,
+        name: &str,
+        changes: &[Change],
+        source: &Self,
+    ) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.remove(name).await,
-            Store::S3(side) => side.remove(name).await,
+            Store::Cluster(side) => side.apply(rules, name, changes, source).await,
+            Store::S3(side) => {
+                History::of_destination(side, name)
+                    .await?
+                    .apply(changes, rules.destination.has_history, source)
+                    .await
+            }
         }
+    }
+}
+
+impl Reader for Side {
+    fn open<'a>(&'a self, object: &'a Object) -> BoxFuture<'a, Result<Content<'a>>> {
+        Box::pin(self.read(object))
     }
 }

@@ -325,7 +325,14 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn events(&self, first: u64, limit: u32) -> Result<(Vec<Event>, bool), ClientError> {
-        match self.inner.read(Query::Events { first, limit }).await? {
+        let reply = match self
+            .read_if_known(Query::AllEvents { first, limit })
+            .await?
+        {
+            Some(reply) => reply,
+            None => self.inner.read(Query::Events { first, limit }).await?,
+        };
+        match reply {
             QueryReply::Events { events, more } => Ok((events, more)),
             _ => Err(unexpected().into()),
         }

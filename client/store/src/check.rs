@@ -7,20 +7,61 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 use wmall_proto::durability::Promised;
-use wmall_proto::rpc::Ack;
+use wmall_proto::grade::Grade;
+use wmall_proto::rpc::{Ack, Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, PoolId, RpcError};
 use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
 use crate::get::Source;
 use crate::grants::Origin;
-use crate::store::{Client, ClientInner};
+use crate::store::{Client, ClientInner, unexpected};
 use crate::verify::all_chunks;
 
 /// Number of chunks checked concurrently.
 const PARALLEL: usize = 8;
 
 impl Client {
+    /// Returns the pools in which a file has lost chunks, and its other pools.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn pools_by_damage(
+        &self,
+        file: FileId,
+    ) -> Result<(Vec<PoolId>, Vec<PoolId>), ClientError> {
+        let page = self.inner.file_page(file, 0).await?;
+        let pools = page.record.pools.clone();
+        let (manifest, _) = self.complete_manifest(page, None).await?;
+        let chunks = Vec::from_iter(all_chunks(&manifest));
+
+        let mut damaged = Vec::new();
+        for (chunk, length) in chunks {
+            let QueryReply::Chunk(views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
+                return Err(unexpected().into());
+            };
+            for view in views {
+                if view.grade != Grade::Lost
+                    || !pools.contains(&view.pool)
+                    || damaged.contains(&view.pool)
+                {
+                    continue;
+                }
+                // A repaired chunk is graded as lost until its whole placement group is complete.
+                match self
+                    .inner
+                    .check_chunk(view.pool, chunk, length, Ack::Quorum)
+                    .await
+                {
+                    Err(error) if error.code == ErrorCode::TooFewReceipts => {
+                        damaged.push(view.pool)
+                    }
+                    checked => checked?,
+                }
+            }
+        }
+        Ok(pools.into_iter().partition(|pool| damaged.contains(pool)))
+    }
+
     /// Checks that each chunk of a file is on as many disks as an upload with `ack` requires. Each disk signs
     /// an attestation for its piece with a fresh nonce. Also reads back `sample` chunks, chosen at random on
     /// each call.

@@ -211,7 +211,9 @@ impl Client {
     ) -> Result<UploadId, ClientError> {
         self.inner.need_map_and_time().await?;
         let attributes = self.inner.place(&bucket).await?.seal(attributes)?;
-        let id = UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes());
+        // Lifecycle rules count from this time, which a lagging cluster clock must not bring forward.
+        let started_ms = self.inner.map.now_ms().max(wmall_base::clock::now_ms());
+        let id = UploadId::new(started_ms, wmall_base::random::bytes());
         self.name(NameCommand::BeginMultipart(bucket, name, id, attributes))
             .await
             .map(|()| id)

@@ -1,9 +1,13 @@
 //! Buckets and objects as they are stored, for copies that need no key. [`Client::raw_writer`] writes such objects. All
 //! calls can fail with the [common errors](Client#errors).
 
+use wmall_proto::copies::{VersionContent, VersionRecord};
 use wmall_proto::pool::Bucket;
-use wmall_proto::rpc::UserCommand;
 use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::rpc::{Query, QueryReply, UserCommand};
+use wmall_proto::versions::{
+    FoundVersion, Properties, VersionEntry, VersionId, VersionKind, VersionListing, VersionRef,
+};
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::error::ClientError;
@@ -32,6 +36,82 @@ impl Client {
             keyring,
         })
         .await
+    }
+
+    /// Returns a page of versions with everything that a copy needs, and whether more follow.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn version_records(
+        &self,
+        listing: VersionListing,
+    ) -> Result<(Vec<VersionRecord>, bool), ClientError> {
+        if let Some(QueryReply::VersionRecords(records, more)) = self
+            .read_if_known(Query::VersionRecords(listing.clone()))
+            .await?
+        {
+            return Ok((records, more));
+        }
+
+        // An earlier release needs a lookup for each version.
+        let (bucket, _) = self.raw_bucket(&listing.bucket).await?;
+        let (entries, more) = self.versions(listing).await?;
+        let lookups = entries
+            .into_iter()
+            .map(|entry| self.look_up_record(&bucket, entry));
+        let records = futures_util::future::try_join_all(lookups).await?;
+        Ok((records.into_iter().flatten().collect(), more))
+    }
+
+    async fn look_up_record(
+        &self,
+        bucket: &Bucket,
+        entry: VersionEntry,
+    ) -> Result<Option<VersionRecord>, ClientError> {
+        let wanted = VersionRef {
+            version: Some(entry.version),
+            ..VersionRef::latest(&bucket.name, &entry.name)
+        };
+        let mut record = VersionRecord {
+            name: entry.name,
+            id: entry.version,
+            origin: 0,
+            content: None,
+            properties: Properties::default(),
+        };
+
+        match (self.inner.inspect(&wanted, false).await, entry.kind) {
+            (Ok(FoundVersion::Object(found, info)), _) => {
+                let of_bucket = record
+                    .properties
+                    .lock
+                    .with_bucket(&bucket.rules, &found.record)
+                    .retention;
+                record.properties = info.properties;
+                record
+                    .properties
+                    .lock
+                    .retention
+                    .take_if(|own| Some(*own) == of_bucket);
+                record.origin = found.record.modified_ms * 1000;
+                record.content = Some(VersionContent {
+                    object: found.record,
+                    chunk_size: found.file.record.chunk_size,
+                    attributes: found.attributes,
+                });
+            }
+            (Ok(_), VersionKind::DeleteMarker { modified_ms }) => {
+                record.origin = modified_ms * 1000
+            }
+            (Err(error), _) if error.code != wmall_proto::ErrorCode::NotFound => {
+                return Err(error.into());
+            }
+            _ => return Ok(None),
+        }
+
+        if let VersionId::Number(number) = record.id {
+            record.origin = number;
+        }
+        Ok(Some(record))
     }
 
     /// Looks up an object, with its stored size and attributes.

@@ -2,7 +2,7 @@
 //! [common errors](Client#errors).
 
 use wmall_proto::health::{MirrorReport, Upkeep};
-use wmall_proto::lifecycle::{Cursor, LifecycleRule, MovePlan, MoveRequest};
+use wmall_proto::lifecycle::{Cursor, LifecycleRule, MovePlan, MoveRequest, RulePlan};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UpkeepCommand, UserCommand};
 use wmall_proto::{BucketName, ErrorCode, PoolName};
 
@@ -68,6 +68,70 @@ impl Client {
             QueryReply::Lifecycle(rules) => Ok(rules),
             _ => Err(unexpected().into()),
         }
+    }
+
+    /// Returns what a rule would do to a bucket's objects, or `None` if the metadata nodes run an
+    /// earlier release. This scans the objects with the rule's prefix, and needs the scope `admin`.
+    pub async fn plan_rule(
+        &self,
+        bucket: &BucketName,
+        rule: &LifecycleRule,
+    ) -> Result<Option<RulePlan>, ClientError> {
+        let mut plan = RulePlan::default();
+        let mut next = Some(Cursor::default());
+        while let Some(cursor) = next {
+            let query = Query::RulePlan(bucket.clone(), rule.clone().into(), cursor);
+            let Some(QueryReply::RulePlan(page, after)) = self.read_if_known(query).await? else {
+                return Ok(None);
+            };
+
+            plan.objects += page.objects;
+            plan.bytes += page.bytes;
+            plan.later += page.later;
+            next = after;
+        }
+        Ok(Some(plan))
+    }
+
+    /// Returns the time before which a bucket may have forgotten writes that this user's mirror has.
+    /// It is 0 once that mirror has completed a later pass.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn unreconciled_before_ms(
+        &self,
+        bucket: BucketName,
+        mirror: &str,
+    ) -> Result<u64, ClientError> {
+        let Some(QueryReply::MirrorCoverage(coverage)) =
+            self.read_if_known(Query::MirrorCoverage(bucket)).await?
+        else {
+            return Ok(0);
+        };
+
+        let name =
+            wmall_proto::copies::mirror_name(&self.inner.endpoint.peer().actor().name, mirror);
+        let complete_ms = coverage
+            .passes
+            .get(&name)
+            .map_or(0, |times| times.complete_ms);
+        Ok(if complete_ms < coverage.continuous_since_ms {
+            coverage.continuous_since_ms
+        } else {
+            0
+        })
+    }
+
+    /// Fails with `Unsafe` from a metadata restore until an operator has reviewed it. Call this
+    /// before you replace or remove data elsewhere because of what the cluster lists.
+    pub async fn check_reviewed(&self) -> Result<(), ClientError> {
+        if !self.status().await?.deletion_held {
+            return Ok(());
+        }
+        let error = wmall_proto::RpcError::new(
+            ErrorCode::Unsafe,
+            "the source's metadata was restored, so the destination may have newer data; nothing was changed",
+        );
+        Err(error.hint("an operator runs `wmall meta review`, copies the newer data back, and allows deletion").into())
     }
 
     /// Adds a lifecycle rule, or replaces the one with the same id.

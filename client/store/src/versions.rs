@@ -135,6 +135,12 @@ impl Client {
         })
     }
 
+    /// Returns whether a bucket locks each new object, by its retention or by Object Lock.
+    pub async fn is_protected(&self, bucket: &BucketName) -> Result<bool, ClientError> {
+        let rules = self.bucket(bucket.clone()).await?.rules;
+        Ok(self.versioning(bucket.clone()).await?.protects(&rules))
+    }
+
     /// Returns a bucket's rights. Needs the scope `admin`.
     pub async fn sharing(&self, bucket: BucketName) -> Result<Sharing, ClientError> {
         let reply = self.read_if_supported(Query::Sharing(bucket)).await?;

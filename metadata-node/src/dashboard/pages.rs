@@ -229,7 +229,7 @@ impl Dashboard {
         let first = last.saturating_sub(u64::from(EVENTS)) + 1;
         match self
             .read(
-                Query::Events {
+                Query::AllEvents {
                     first,
                     limit: EVENTS,
                 },

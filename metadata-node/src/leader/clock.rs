@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::NodeName;
 use wmall_proto::clock::CATCH_UP_RATE;
+use wmall_proto::release::WALL_CLOCK;
 use wmall_proto::status::ClockStatus;
 use wmall_state::{Clock, State};
 
@@ -25,6 +26,8 @@ const REPORT_TTL: Duration = Duration::from_secs(30);
 /// Clock skew, in milliseconds, beyond which a member avoids leadership. Certificates tolerate an hour of
 /// skew.
 const MAX_LEADER_SKEW_MS: u64 = 1_800_000;
+/// A lag that rounding can cause, in milliseconds.
+const NEGLIGIBLE_LAG_MS: u64 = 2;
 
 /// Returns the lower median, or `None` if there are no readings.
 fn median(mut readings: Vec<u64>) -> Option<u64> {
@@ -141,6 +144,23 @@ impl ClusterClock {
             true => self.now_ms(),
             false => self.state.clock().now_ms,
         }
+    }
+
+    /// Returns the real time, if the cluster clock lags it and the feature level can record that.
+    ///
+    /// This member's own clock bounds the result, so that lying data nodes cannot prolong locks.
+    pub(crate) fn wall_ms(&self) -> Option<u64> {
+        let readings = self.readings(&self.lock(), Instant::now())?;
+        let latest_ms = wmall_runtime::clock::now_ms() + MAX_LEADER_SKEW_MS;
+        let wall_ms = median(readings.into_iter().map(|(_, ms)| ms).collect())?.min(latest_ms);
+
+        let lags = wall_ms > self.now_ms() + NEGLIGIBLE_LAG_MS;
+        (lags && self.state.feature_level() >= WALL_CLOCK).then_some(wall_ms)
+    }
+
+    /// Returns the time at which a new period starts.
+    pub(crate) fn date_ms(&self) -> u64 {
+        self.wall_ms().unwrap_or_else(|| self.now_ms())
     }
 
     /// Returns whether the clock still awaits its first reading, in a new or restored cluster. No time-based

@@ -135,7 +135,8 @@ impl Collector {
                 .await?;
         }
         let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
-        if !due.is_empty() {
+        // A restore may have brought back the removal of an object that was undeleted later.
+        if !due.is_empty() && !counters.deletion_held {
             // A bucket is removed in steps and stays due until the last one.
             more |= due.len() == PAGE
                 || due

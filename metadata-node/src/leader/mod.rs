@@ -7,6 +7,8 @@ mod challenge;
 mod clock;
 mod collector;
 mod gateways;
+mod headroom;
+mod healer;
 mod links;
 mod liveness;
 pub(crate) mod mover;

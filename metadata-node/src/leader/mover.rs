@@ -112,13 +112,17 @@ pub(crate) struct Mover {
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) reports: Arc<MoverReports>,
-    pub(crate) reencoder: Reencoder,
+    pub(crate) reencoder: Arc<Reencoder>,
 }
 
 impl Mover {
     /// Runs until aborted.
     pub(crate) async fn run(self) {
         let this = Arc::new(self);
+        let _healing = AbortOnDropHandle::new(wmall_tasks::spawn(super::healer::run(
+            this.raft.clone(),
+            this.reencoder.clone(),
+        )));
         let mut running = BTreeMap::<Task, (Work, AbortOnDropHandle<()>)>::new();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -147,6 +151,8 @@ impl Mover {
         if !crate::raft::is_leader(&self.raft)
             || self.clock.is_pending()
             || self.state.is_indexing()?
+// After a restore, jobs and rules wait for the operator's review.
+|| self.state.counters().1.deletion_held
         {
             return Ok(all);
         }
@@ -205,7 +211,7 @@ impl Mover {
         cursor: &mut Cursor,
     ) -> Result<Duration, RpcError> {
         let is_whole = *cursor == Cursor::default();
-        let started_ms = self.clock.now_ms();
+        let started_ms = self.clock.date_ms();
         let mut scanning = Duration::ZERO;
         let pass = self.pass(task, work, cursor, &mut scanning).await?;
         let wait = match work {
@@ -260,6 +266,14 @@ impl Mover {
             *scanning += started.elapsed();
             savings.merge(&page.savings);
             if !page.expired.is_empty() {
+                if let Some(mirror) = self
+                    .state
+                    .awaited_mirror(&task.bucket, &page.expired)
+                    .map_err(RpcError::internal)?
+                {
+                    self.reports.stall(task, format!("expiry waits for a complete pass of the mirror {mirror}; start it, or retire it with the option --forget"));
+                    pass = Pass::Failed;
+                }
                 self.proposer
                     .propose(
                         None,

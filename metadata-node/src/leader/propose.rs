@@ -271,8 +271,15 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
             bytes += next.bytes;
             batch.push(next);
         }
-        let (envelopes, replies): (Vec<_>, Vec<_>) =
+        let (mut envelopes, replies): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
+        let wall_clock = clock.wall_ms().map(|ms| Envelope {
+            request: None,
+            by: None,
+            command: Command::WallClock(ms),
+        });
+        let added = usize::from(wall_clock.is_some());
+        envelopes.splice(..0, wall_clock);
         let payload = Bytes::from(codec::encode(&Batch {
             now_ms: clock.stamp(),
             items: envelopes,
@@ -297,10 +304,11 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
             drop(place);
             let answers = outcome
                 .map_err(|e| refused(&e))
-                .and_then(|r| decode_answers(&r.data, replies.len()));
+                .and_then(|r| decode_answers(&r.data, added + replies.len()));
             match answers {
                 Ok(answers) => {
-                    for (reply, answer) in replies.into_iter().zip(answers) {
+                    for (reply, answer) in replies.into_iter().zip(answers.into_iter().skip(added))
+                    {
                         let _ = reply.send(answer);
                     }
                 }

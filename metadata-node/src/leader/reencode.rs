@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use wmall_client_store::{Client, ClientConfig, ClientError, PutOptions, Source};
 use wmall_proto::FileId;
 use wmall_proto::attributes::{Attributes, Purpose};
-use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::rpc::Ack;
 use wmall_state::{DueMove, State};
 
+use super::headroom::Headroom;
 use super::liveness::Liveness;
 
 /// A larger file counts as this many bytes, which is about what it has in flight.
@@ -55,9 +55,10 @@ impl Pace {
 }
 
 pub(crate) struct Reencoder {
-    state: Arc<State>,
+    pub(super) state: Arc<State>,
     identity_dir: PathBuf,
-    liveness: Arc<Liveness>,
+    pub(super) liveness: Arc<Liveness>,
+    headroom: Headroom,
     upload_grace_ms: u64,
     of_jobs: Semaphore,
     of_rules: Semaphore,
@@ -78,11 +79,12 @@ impl Reencoder {
             upload_grace_ms,
             of_jobs: Semaphore::new(WINDOW_BYTES),
             of_rules: Semaphore::new(WINDOW_BYTES),
+            headroom: Headroom::default(),
             client: Mutex::default(),
         }
     }
 
-    async fn client(&self) -> Result<Client, ClientError> {
+    pub(super) async fn client(&self) -> Result<Client, ClientError> {
         let mut cached = self.client.lock().await;
         if let Some((opened, client)) = &*cached
             && opened.elapsed() < CLIENT_LIFETIME
@@ -100,19 +102,6 @@ impl Reencoder {
 
     /// Rejects a move that cannot finish now, before it takes any space.
     fn check(&self, due: &DueMove) -> Result<(), String> {
-        let (_, counters) = self.state.counters();
-        if counters.deletion_held {
-            return Err("moves wait until deletion is allowed after the restore".into());
-        }
-        // Each move takes space until its old pieces are deleted, so a nearly full cluster moves in small steps.
-        let stored: u64 = counters.pools.values().map(|pool| pool.bytes).sum();
-        if counters.level >= CapacityLevel::Danger
-            && (due.plan.needed_bytes > due.plan.released_bytes
-                || counters.condemned.bytes > stored / 100)
-        {
-            return Err("the cluster is nearly full, so moves wait for space".into());
-        }
-
         if due
             .to
             .bytes_per_second
@@ -163,6 +152,11 @@ impl Reencoder {
         };
         let _room = window.acquire_many(bytes).await;
         self.check(due)?;
+        let _space = self
+            .headroom
+            .reserve(&self.state, &self.liveness, &due.plan)
+            .await?;
+
         match Box::pin(self.copy(file, due, purpose, pace)).await {
             // The file was deleted meanwhile.
             Err(_)

@@ -73,7 +73,7 @@ impl Service {
             self.state.check_gateways()?;
         }
         let new_key = |id, user, scopes, ttl_ms: Option<u64>| {
-            let created_ms = self.clock.now_ms();
+            let created_ms = self.clock.date_ms();
             AccessKey {
                 id,
                 user,
@@ -98,7 +98,7 @@ impl Service {
                 ttl_ms,
                 wait_for_layout,
             } => {
-                let expires_ms = self.clock.now_ms().saturating_add(ttl_ms);
+                let expires_ms = self.clock.date_ms().saturating_add(ttl_ms);
                 let created_by = Some(by.clone());
                 let used = None;
                 let token = TokenRecord {
@@ -138,7 +138,7 @@ impl Service {
             UserCommand::Upkeep(mut command) => {
                 // No other reader of the bucket can report for this mirror.
                 if let UpkeepCommand::ReportMirror(_, name, Some(_)) = &mut command {
-                    *name = format!("of {} {name}", by.name);
+                    *name = wmall_proto::copies::mirror_name(&by.name, name);
                 }
                 check_limit(
                     "bytes per command",
@@ -150,6 +150,10 @@ impl Service {
                     .map(|()| Command::Upkeep(command))?
             }
             UserCommand::Configure(bucket, setting) => {
+                if matches!(setting, wmall_proto::sharing::Setting::LifecycleText(_)) {
+                    self.state
+                        .require_level(wmall_proto::release::LIFECYCLE_TEXT, "lifecycle texts")?;
+                }
                 if wmall_proto::codec::encode(&setting).len() > MAX_SETTING_BYTES {
                     return Err(RpcError::new(
                         ErrorCode::OutOfBounds,

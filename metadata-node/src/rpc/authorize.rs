@@ -135,18 +135,21 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Groups { .. }
         | Query::Stop(_)
         | Query::CapacityPlan(_)
-        | Query::Events { .. } => Need::Viewer,
+        | Query::Events { .. }
+        | Query::AllEvents { .. } => Need::Viewer,
         Query::AccessHeld | Query::Upkeep | Query::Traffic => Need::Role,
         Query::Inspect { versions, .. } => match &versions[..] {
             [only] => Need::Bucket(Some(&only.bucket), Access::Read),
             // The handler authorises each by itself.
             _ => Need::Role,
         },
-        Query::Versions(listing) => Need::Bucket(Some(&listing.bucket), Access::Read),
-        Query::Permits(bucket, _, permission) => Need::Bucket(Some(bucket), permission.access()),
-        Query::Sharing(bucket) | Query::Document(bucket, Document::Policy) => {
-            Need::Bucket(Some(bucket), Access::Admin)
+        Query::Versions(listing) | Query::VersionRecords(listing) => {
+            Need::Bucket(Some(&listing.bucket), Access::Read)
         }
+        Query::Permits(bucket, _, permission) => Need::Bucket(Some(bucket), permission.access()),
+        Query::Sharing(bucket)
+        | Query::RulePlan(bucket, ..)
+        | Query::Document(bucket, Document::Policy) => Need::Bucket(Some(bucket), Access::Admin),
         Query::DryRun(_) | Query::MovePlan(..) | Query::ImportedKeys(_) => Need::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
@@ -158,6 +161,7 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Parts { bucket, .. }
         | Query::Trash { bucket, .. }
         | Query::Lifecycle(bucket)
+        | Query::MirrorCoverage(bucket)
         | Query::Versioning(bucket)
         | Query::Document(bucket, _)
         | Query::PartFile(bucket, ..)

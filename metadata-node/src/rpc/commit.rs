@@ -34,7 +34,15 @@ impl Service {
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
-        if is_move != (caller.peer.role == Role::Metadata)
+        let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
+        if is_repair || matches!(annotation, Some((Purpose::Copy { .. }, _))) {
+            self.state.require_level(
+                wmall_proto::release::WHOLE_COPIES,
+                "repairs and copies of versions",
+            )?;
+        }
+        if !is_repair
+            && is_move != (caller.peer.role == Role::Metadata)
             && matches!(commit, CommitRequest::File { .. })
         {
             return Err(RpcError::new(
@@ -60,7 +68,7 @@ impl Service {
         let command = match (Command::from_commit(by.clone(), commit), annotation) {
             (command, None) => command,
             (Command::CommitFile { file, chunks }, Some(annotation))
-                if file.object.is_some() != is_move =>
+                if is_repair || file.object.is_some() != is_move =>
             {
                 match properties {
                     Some(properties) => {

@@ -89,7 +89,8 @@ impl Service {
         if let Some(reply) = planned {
             return Ok(Response::Read(reply));
         }
-        if matches!(query, Query::MovePlan(_, cursor) if cursor.0.is_empty()) {
+        if matches!(query, Query::MovePlan(_, cursor) | Query::RulePlan(_, _, cursor) if cursor.0.is_empty())
+        {
             // The ages are measured by the state's clock, which is up to a minute behind in an idle cluster.
             self.proposer.propose(None, Command::Tick).await?;
         }
@@ -105,7 +106,7 @@ impl Service {
         };
         // These queries scan placement groups or objects, so keep them off the async worker threads.
         let answered = match query {
-            Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) => {
+            Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) | Query::RulePlan(..) => {
                 let (state, query) = (self.state.clone(), query.clone());
                 let walking = move || state.query(&query, &silent);
                 wmall_tasks::blocking(walking)

@@ -87,6 +87,7 @@ impl<'a> Context<'a> {
         let batch: Batch = crate::txn::decode(bytes)?;
         // The clock never goes back, even if a previous leader proposed an earlier time.
         let clock = &mut self.derived.counters.clock;
+        let before_ms = clock.now_ms;
         let may_jump = clock.may_jump && batch.now_ms <= clock.now_ms;
         *clock = Clock {
             now_ms: clock.now_ms.max(batch.now_ms),
@@ -94,6 +95,7 @@ impl<'a> Context<'a> {
         };
         let clock = *clock;
         self.now_ms = clock.now_ms;
+        self.wall_ms = None;
         self.forget_answers(kept_from(clock.now_ms));
         self.evict_over_budget();
         let (mut answers, mut kept) = (Vec::with_capacity(batch.items.len()), AnswerPage::new());
@@ -149,6 +151,7 @@ impl<'a> Context<'a> {
             }
             answers.push(answer);
         }
+        self.flush_expiry_events(before_ms)?;
         if !kept.is_empty() {
             self.txn.put(keys::answers(self.index), &kept);
             self.txn.keep();
@@ -272,6 +275,10 @@ impl<'a> Context<'a> {
                 why,
             } => self.quarantine(disk, incarnation, why),
             Command::Note { .. } | Command::Tick => Ok(Response::Done),
+            Command::WallClock(ms) => {
+                self.wall_ms = Some(ms);
+                Ok(Response::Done)
+            }
             Command::MarkDirty(disk) => {
                 self.mark_all_dirty(disk);
                 Ok(Response::Done)

@@ -24,11 +24,12 @@ impl Context<'_> {
         act: String,
         refused: Option<ErrorCode>,
     ) {
+        let at_ms = self.date_ms();
         let counters = &mut self.derived.counters;
         counters.acts += 1;
         let line = AuditRecord {
             number: counters.acts,
-            at_ms: self.now_ms,
+            at_ms,
             by,
             act,
             refused,
@@ -145,6 +146,7 @@ fn setting(setting: &Setting) -> String {
         Setting::Versioning(Versioning::Enabled) => "enable versioning".into(),
         Setting::Versioning(_) => "suspend versioning".into(),
         Setting::Cors(text) => format!("{} CORS rules", verb(text.is_some())),
+        Setting::LifecycleText(text) => format!("{} the lifecycle text", verb(text.is_some())),
         Setting::Tags(text) => format!("{} tags", verb(text.is_some())),
         Setting::PublicBlock(block) => format!("{} the public access block", verb(block.is_some())),
         Setting::Policy(rights, _) => format!(
@@ -208,7 +210,7 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
                 retention.map_or(0, |new| new.until_ms)
             ),
             VersionChange::Hold(_) => format!("lift the legal hold of {version}"),
-            VersionChange::Tags(_) => return None,
+            VersionChange::Tags(_) | VersionChange::CopyMarker(_) => return None,
         },
         Command::Upkeep(command) => return upkeep(command),
         Command::ImportKey(key, _, imported) => {

@@ -496,6 +496,10 @@ pub enum Command {
     ),
     /// Changes a setting of a bucket.
     Configure(BucketName, Setting),
+    /// Tells the later commands of its entry the real time, while the cluster clock lags.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    WallClock(u64),
 }
 
 /// Something under a name that lifecycle rules act on.
@@ -589,6 +593,7 @@ impl Command {
             | Self::SetScopes(_)
             | Self::Note { .. }
             | Self::Tick
+            | Self::WallClock(_)
             | Self::MoveSlots(_)
             | Self::RecordConditions { .. }
             | Self::RecordDisks { .. }

@@ -43,7 +43,10 @@ pub(crate) struct Context<'a> {
     pub(crate) index: u64,
     /// Index of the command within its Raft entry.
     pub(crate) step: u64,
+    /// The cluster clock, which decides whether a period has ended.
     pub(crate) now_ms: u64,
+    /// The real time, if the leader has found the cluster clock to lag.
+    pub(crate) wall_ms: Option<u64>,
     pub(crate) feed: Vec<FeedItem>,
 }
 
@@ -56,7 +59,25 @@ impl<'a> Context<'a> {
             index,
             step: 0,
             now_ms: 0,
+            wall_ms: None,
             feed,
+        }
+    }
+
+    pub(crate) fn has_level(&self, level: u32) -> bool {
+        self.derived.counters.feature_level >= level
+    }
+
+    /// Returns the time with which records are dated, and at which periods start.
+    pub(crate) fn date_ms(&self) -> u64 {
+        self.now_ms.max(self.wall_ms.unwrap_or(0))
+    }
+
+    /// Returns the end of a period that starts now. An empty period is over at once.
+    pub(crate) fn end_of(&self, period_ms: u64) -> u64 {
+        match period_ms {
+            0 => self.now_ms,
+            _ => self.date_ms().saturating_add(period_ms),
         }
     }
 

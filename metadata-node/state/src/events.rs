@@ -1,6 +1,10 @@
 //! The event log, which records what the cluster does on its own. Each event is written by the Raft entry
 //! that causes it. The last [`MAX_EVENTS`] events are kept.
 
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use wmall_kv::StoreError;
 use wmall_placement::Reason;
 use wmall_proto::DiskId;
 use wmall_proto::capacity::CapacityLevel;
@@ -14,6 +18,14 @@ use crate::keys;
 /// Minimum interval in milliseconds between two rate-limited events of one kind: slot moves per reason, bad
 /// pieces per disk.
 const EVENT_INTERVAL_MS: u64 = 60_000;
+
+/// What a rule has removed since its last event.
+#[derive(Default, PartialEq, Encode, Decode)]
+struct PendingExpiry {
+    due_ms: u64,
+    objects: u64,
+    bytes: u64,
+}
 
 /// Adds `more` occurrences to a rate-limited event. `before` is the time of the last event and the count not
 /// yet reported. Returns the updated pair, and the count to report if an event is due.
@@ -42,17 +54,58 @@ fn rate_limit_event(
 impl Context<'_> {
     /// Appends an event to the log, and prunes the oldest one if the log is full.
     pub(crate) fn emit(&mut self, what: EventKind) {
+        let at_ms = self.date_ms();
         let counters = &mut self.derived.counters;
         counters.events += 1;
         let event = Event {
             number: counters.events,
-            at_ms: self.now_ms,
+            at_ms,
             what,
         };
         if let Some(old) = event.number.checked_sub(MAX_EVENTS).filter(|n| *n > 0) {
             self.txn.remove(keys::event(old));
         }
         self.txn.put(keys::event(event.number), &event);
+    }
+
+    /// Adds what a bucket's rules have removed, and logs the sums that are due. A rule's first event
+    /// is written immediately, then at most one per minute.
+    pub(crate) fn emit_expiries(
+        &mut self,
+        bucket: &str,
+        sizes_by_rule: BTreeMap<&str, Vec<u64>>,
+    ) -> Result<(), StoreError> {
+        let mut pending: BTreeMap<(String, String), PendingExpiry> =
+            self.txn.get(keys::PENDING_EXPIRIES)?.unwrap_or_default();
+        for (rule, sizes) in sizes_by_rule {
+            let sum = pending.entry((bucket.into(), rule.into())).or_default();
+            sum.objects += sizes.len() as u64;
+            sum.bytes += sizes.iter().sum::<u64>();
+        }
+
+        pending.retain(|_, sum| sum.objects > 0 || self.now_ms < sum.due_ms);
+        for ((bucket, rule), sum) in &mut pending {
+            if sum.due_ms <= self.now_ms {
+                let PendingExpiry { objects, bytes, .. } = std::mem::take(sum);
+                sum.due_ms = self.now_ms + EVENT_INTERVAL_MS;
+                self.emit(EventKind::ObjectsExpired {
+                    bucket: bucket.clone(),
+                    rule: rule.clone(),
+                    objects,
+                    bytes,
+                });
+            }
+        }
+        self.txn.set(keys::PENDING_EXPIRIES.to_vec(), &pending)
+    }
+
+    /// Logs the due expiries whenever the clock has entered another minute since `before_ms`.
+    pub(crate) fn flush_expiry_events(&mut self, before_ms: u64) -> Result<(), StoreError> {
+        if before_ms / EVENT_INTERVAL_MS != self.now_ms / EVENT_INTERVAL_MS {
+            self.emit_expiries("", BTreeMap::new())?;
+            self.txn.keep();
+        }
+        Ok(())
     }
 
     /// Logs slot moves. The first event is written immediately; further moves within [`EVENT_INTERVAL_MS`] are

@@ -1,9 +1,14 @@
 //! Presents stored objects, versions, delete markers and uploads to the lifecycle rules.
 
+use std::collections::BTreeMap;
+
 use wmall_kv::StoreError;
+use wmall_proto::copies::PassTimes;
 use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::health::MirrorStatus;
 use wmall_proto::lifecycle::{self, Candidate, LifecycleRule, RuleVersions, Standing};
 use wmall_proto::pool::Bucket;
+use wmall_proto::release::GUARDED_EXPIRY;
 use wmall_proto::versions::{Expiry, Tags, VersionId};
 use wmall_proto::{BucketName, ObjectName};
 
@@ -15,7 +20,47 @@ use crate::txn::Txn;
 /// The highest `keep` of a rule.
 pub(crate) const MAX_KEPT: u32 = 100;
 
+/// The monitored mirror of a bucket whose last complete pass is the oldest.
+pub(crate) struct SlowestMirror {
+    pub(crate) name: String,
+    complete_ms: u64,
+}
+
+impl SlowestMirror {
+    pub(crate) fn may_lack(&self, candidate: &Candidate<'_>) -> bool {
+        candidate.size.is_some() && candidate.written_ms >= self.complete_ms
+    }
+}
+
 impl Txn<'_> {
+    pub(crate) fn mirror_passes(
+        &self,
+        bucket: &BucketName,
+    ) -> Result<BTreeMap<String, PassTimes>, StoreError> {
+        Ok(self.get(&keys::mirror_passes(bucket))?.unwrap_or_default())
+    }
+
+    /// Returns the mirror for which a bucket's expiry waits at this feature level.
+    pub(crate) fn slowest_mirror(
+        &self,
+        bucket: &BucketName,
+        level: u32,
+    ) -> Result<Option<SlowestMirror>, StoreError> {
+        if level < GUARDED_EXPIRY {
+            return Ok(None);
+        }
+
+        let passes = self.mirror_passes(bucket)?;
+        let monitored: Vec<MirrorStatus> = self.get(&keys::mirrors(bucket))?.unwrap_or_default();
+        let mirrors = monitored
+            .into_iter()
+            .map(|MirrorStatus { name, .. }| SlowestMirror {
+                complete_ms: passes.get(&name).map_or(0, |times| times.complete_ms),
+                name,
+            });
+        Ok(mirrors.min_by_key(|mirror| mirror.complete_ms))
+    }
+
     pub(crate) fn rules(&self, bucket: &BucketName) -> Result<Vec<LifecycleRule>, StoreError> {
         Ok(self.get(&keys::lifecycle(bucket))?.unwrap_or_default())
     }

@@ -13,6 +13,14 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use crate::keys;
 use crate::txn::Txn;
 
+/// Returns the highest origin that a version from `written_ms` can have, given the skew of clocks.
+///
+/// Release 0.3.0 issued higher version numbers after some rebuilds.
+pub(crate) fn highest_origin(written_ms: u64) -> u64 {
+    const MAX_SKEW_MS: u64 = 900_000;
+    written_ms.saturating_add(MAX_SKEW_MS).saturating_mul(1000)
+}
+
 /// A bucket's versioning, and the number of its history entries of each kind.
 #[derive(Default, Encode, Decode)]
 pub(crate) struct BucketHistory {
@@ -72,6 +80,35 @@ impl Txn<'_> {
 
     pub(crate) fn labels(&self, owner: &[u8]) -> Result<Labels, StoreError> {
         Ok(self.get(&keys::labels(owner))?.unwrap_or_default())
+    }
+
+    /// Returns the origin of the version under `owner`; see `wmall_proto::copies`.
+    pub(crate) fn origin(&self, owner: &[u8], object: &ObjectRecord) -> Result<u64, StoreError> {
+        Ok(match self.labels(owner)?.id {
+            VersionId::Number(number) => number,
+            VersionId::Null => self
+                .get(&keys::origin(owner))?
+                .unwrap_or(object.modified_ms.saturating_mul(1000)),
+        })
+    }
+
+    /// Returns the first unused number from `least` on that sorts above a name's whole history.
+    pub(crate) fn number_on_top(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        least: u64,
+    ) -> Result<u64, StoreError> {
+        let newest = self.history(bucket, name, 1)?.pop();
+        let mut number = least.max(newest.map_or(1, |entry| entry.number + 1));
+
+        while self
+            .get::<TrashRecord>(&keys::trash(bucket, name, number))?
+            .is_some()
+        {
+            number += 1;
+        }
+        Ok(number)
     }
 
     /// Returns up to `limit` history entries of a name, newest first.

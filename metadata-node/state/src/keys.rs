@@ -96,6 +96,16 @@ pub(crate) fn layout(owner: &[u8]) -> Vec<u8> {
     key(b'X', &[owner])
 }
 
+/// Key of the origin of the version `null` under `owner`, unless that is the time of its write.
+pub(crate) fn origin(owner: &[u8]) -> Vec<u8> {
+    [b"Eo", owner].concat()
+}
+
+/// Key of the passes of a bucket's mirrors.
+pub(crate) fn mirror_passes(bucket: &BucketName) -> Vec<u8> {
+    [b"Ec", bucket.as_str().as_bytes()].concat()
+}
+
 /// Key prefix of a bucket's noncurrent versions and delete markers.
 pub(crate) fn histories(bucket: &BucketName) -> Vec<u8> {
     key(b'Y', &[bucket.as_str().as_bytes(), &[0]])
@@ -287,6 +297,8 @@ pub(crate) fn reference(file: &FileId, bucket: &BucketName, owner: &[u8]) -> Vec
     ]
     .concat()
 }
+
+pub(crate) const FILES: &[u8] = b"f";
 
 pub(crate) fn file(id: &FileId) -> Vec<u8> {
     key(b'f', &[&id.0])
@@ -485,6 +497,8 @@ pub(crate) fn parse_starts(key: &[u8]) -> Option<NodeName> {
     NodeName::new(std::str::from_utf8(key.get(1..)?).ok()?).ok()
 }
 
+/// Key of the expiries that are not in the event log yet.
+pub(crate) const PENDING_EXPIRIES: &[u8] = b"Ex";
 pub(crate) const EVENTS: &[u8] = b"h";
 
 pub(crate) fn event(number: u64) -> Vec<u8> {

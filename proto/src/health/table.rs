@@ -26,8 +26,8 @@ pub const TABLE: &[Promise] = &[
         promise: "No committed data is lost",
         known_by: "too few pieces of a chunk remain, counting repair tickets, dirty placement groups and missing \
              disks",
-        advice: "bring back any missing disks and do not wipe them; otherwise upload the affected files again \
-             from another copy",
+        advice: "bring back any missing disks and do not wipe them; otherwise run \
+                 `wmall mirror COPY BUCKET --repair`, or upload the affected files again",
         broken: |s| {
             (s.chunks.lost > 0).then(|| {
                 format!(
@@ -258,7 +258,7 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Warning,
         promise: "Deleted data frees its space",
         known_by: "a metadata restore suspended deletion, and no operator has allowed it again",
-        advice: "check the data and any chain's archive, then run `wmall meta allow-deletion`",
+        advice: "check `wmall meta review`, the data and any chain's archive, then run `wmall meta allow-deletion`",
         broken: |s| {
             s.deletion_held
                 .then(|| "deletion is suspended because the metadata was restored".to_string())

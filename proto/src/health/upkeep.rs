@@ -86,7 +86,7 @@ impl Upkeep {
             )
         });
         [
-finding(UPKEEP_CODES[0], "resolve the other findings; the move is retried, and its objects stay where they are", stalled.collect()),
+finding(UPKEEP_CODES[0], "resolve that cause; the leader retries, and the objects stay where they are", stalled.collect()),
 finding(UPKEEP_CODES[1], "start `wmall mirror`, or read its errors; if it is retired, run `wmall mirror --forget BUCKET`", behind.collect()),
 ].into_iter().flatten().collect()
     }

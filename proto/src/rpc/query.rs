@@ -231,6 +231,22 @@ pub enum Query {
     PartFile(BucketName, Multipart, u32),
     /// The gateways with their traffic.
     Traffic,
+    /// Like [`Query::Events`], with the kinds that 0.3.0 cannot decode.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    AllEvents { first: u64, limit: u32 },
+    /// What a rule would do to a bucket's next objects.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    RulePlan(BucketName, Box<LifecycleRule>, Cursor),
+    /// Like [`Query::Versions`], with everything that a copy needs.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    VersionRecords(VersionListing),
+    /// The passes of a bucket's mirrors.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    MirrorCoverage(BucketName),
 }
 
 /// Response to a [`Query`].
@@ -362,4 +378,13 @@ pub enum QueryReply {
     Document(Option<String>),
     /// Response to [`Query::Traffic`].
     Traffic(Vec<crate::health::GatewayTraffic>),
+    /// Internal and unstable.
+    #[doc(hidden)]
+    RulePlan(crate::lifecycle::RulePlan, Option<Cursor>),
+    /// Internal and unstable.
+    #[doc(hidden)]
+    VersionRecords(Vec<crate::copies::VersionRecord>, bool),
+    /// Internal and unstable.
+    #[doc(hidden)]
+    MirrorCoverage(crate::copies::MirrorCoverage),
 }

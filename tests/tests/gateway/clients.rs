@@ -210,7 +210,7 @@ fn stock_clients_work_with_their_default_settings() {
     std::fs::create_dir(cluster.path("in")).unwrap();
     cluster.write("in/large", &bytes(1, 21 * MIB));
     cluster.write("in/门店 1.txt", b"small");
-    for client in ["aws2", "s3cmd", "presigned", "nginx", "javascript"] {
+    for client in ["aws2", "s3cmd", "mc", "presigned", "nginx", "javascript"] {
         run_client(&cluster, client, s3.address.parse().unwrap());
     }
 }

@@ -36,10 +36,12 @@ pub(crate) async fn given(
     }
     // Report a rejection before prompting the user.
     store.dry_run(operation.clone()).await?;
-    let what = what.to_string();
-    wmall_tasks::blocking(move || ask(&what))
-        .await
-        .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
+    at_a_terminal(false, what).await.map(|()| true)
+}
+
+/// Asks for confirmation, unless `yes` is set or there is no terminal.
+pub(crate) async fn at_a_terminal(yes: bool, what: &str) -> Result<(), Failure> {
+    explicit(yes || !std::io::stdin().is_terminal(), what, "").await
 }
 
 /// Asks for confirmation of a step that may lose acknowledged data. Without a terminal and without `--yes`,

@@ -2,12 +2,13 @@
 
 use wmall_metadata_node::{Audit, SnapshotSummary};
 use wmall_proto::grade::{Grade, GradeCounts, GradesView};
+use wmall_proto::lifecycle::{Action, LifecycleRule, RulePlan, RuleVersions};
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeStatus};
 use wmall_proto::versions::Versioning;
 
 use super::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, printable, table};
+use crate::output::{bytes, printable, table, time};
 
 /// Formats the non-zero counts per redundancy grade on one line.
 pub(crate) fn grades(counts: &GradeCounts) -> String {
@@ -175,4 +176,58 @@ pub(crate) fn show_versioning(versioning: Versioning) -> String {
             )
         }
     }
+}
+
+pub(crate) fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRule) -> String {
+    let mut parts = vec![match action {
+        Action::Move(to) => format!("move to {}", to.pool),
+        Action::Expire => "expire".into(),
+        Action::PruneMarkers => "prune delete markers".into(),
+        Action::AbortUploads => "abort uploads".into(),
+    }];
+    if let RuleVersions::Noncurrent { keep } = filter.versions {
+        parts.push("noncurrent versions".into());
+        parts.extend((keep > 0).then(|| format!("except the newest {keep}")));
+    }
+    parts.extend(
+        filter
+            .tags
+            .iter()
+            .map(|(key, value)| format!("tag {key}={value}")),
+    );
+    parts.extend(
+        filter
+            .larger_than
+            .map(|size| format!("over {}", bytes(size))),
+    );
+    parts.extend(
+        filter
+            .smaller_than
+            .map(|size| format!("under {}", bytes(size))),
+    );
+    parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
+    parts.extend(filter.is_disabled.then(|| "disabled".into()));
+    parts.join(", ")
+}
+
+/// Describes a rule, and what it does to the existing objects.
+pub(crate) fn describe_effect(rule: &LifecycleRule, plan: Option<RulePlan>) -> String {
+    let age = wmall_proto::health::span(rule.objects.older_than_ms);
+    let scope = match rule.objects.prefix.as_str() {
+        "" => "in the whole bucket".into(),
+        prefix => format!("under {prefix:?}"),
+    };
+    let count = plan.map_or(
+        "the cluster's release cannot count the objects".into(),
+        |plan| {
+            format!(
+                "{} object(s) with {} at once, and {} more later",
+                plan.objects,
+                bytes(plan.bytes),
+                plan.later
+            )
+        },
+    );
+
+    format!("{} after {age} {scope}: {count}", describe_action(rule))
 }

@@ -202,7 +202,8 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Actor>(&["node revoke"]);
     all.add::<super::cluster::keys::NewKey>(&["key create"]);
     all.add::<Vec<super::cluster::keys::ShownKey>>(&["key ls"]);
-    all.add::<wmall_proto::lifecycle::MovePlan>(&["bucket move"]);
+    all.add::<super::objects::lifecycle::MoveForecast>(&["bucket move"]);
+    all.add::<Option<wmall_proto::lifecycle::RulePlan>>(&["bucket lifecycle set"]);
     all.add::<Vec<wmall_proto::lifecycle::LifecycleRule>>(&["bucket lifecycle ls"]);
     all.add::<wmall_mirror::MirrorSummary>(&["mirror"]);
     all.add::<Vec<User>>(&["user ls"]);
@@ -215,7 +216,7 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Vec<SnapshotInfo>>(&["meta snapshot ls"]);
     all.add::<SnapshotSummary>(&["meta snapshot save", "meta snapshot verify"]);
     all.add::<super::cluster::restored::Restored>(&["meta snapshot restore"]);
-    all.add::<Vec<super::cluster::restored::Reviewed>>(&["meta allow-access"]);
+    all.add::<Vec<super::cluster::restored::Reviewed>>(&["meta allow-access", "meta review"]);
     all.add::<Rebuilt>(&["meta rebuild"]);
     all.add::<Standing>(&["meta recover"]);
     all.add::<Recovered>(&["meta recover"]);

@@ -1,10 +1,11 @@
 //! Translates between S3's lifecycle configuration and the store's rules. Each action of an S3 rule is one rule of the store.
 
+use s3s::xml::Serialize;
 use s3s::{S3ErrorCode, S3Request, S3Result, dto, s3_error};
 use wmall_proto::lifecycle::{
     Action, Destination, LifecycleRule, RuleFilter, RuleVersions, Selection,
 };
-use wmall_proto::sharing::Setting;
+use wmall_proto::sharing::{Document, Setting};
 use wmall_proto::versions::{KEPT_MS, MAX_TAGS};
 
 use super::reply::{Reply, configure, reply};
@@ -12,6 +13,7 @@ use crate::attributes::time;
 use crate::context::{Call, bucket_name};
 use crate::error::{IntoS3, not_configured, recode};
 use crate::properties::{self, DAY_MS, pool_of, storage_class};
+use crate::xml;
 
 /// The default minimum size of transitions that a request can ask for, and the `larger_than` that enforces it.
 const DEFAULT_MINIMUM: &str = "all_storage_classes_128K";
@@ -295,29 +297,62 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
     rule
 }
 
+/// Returns a rule as it was `written`, unless its actions have changed since.
+fn show_rule(actions: &[LifecycleRule], written: &[dto::LifecycleRule]) -> dto::LifecycleRule {
+    let id = &actions[0].id;
+    let is_current = |rule: &&dto::LifecycleRule| {
+        rule.id.as_ref() == Some(id)
+            && parse_rule(id, (*rule).clone()).is_ok_and(|parsed| parsed == actions)
+    };
+    written
+        .iter()
+        .find(is_current)
+        .cloned()
+        .unwrap_or_else(|| render_rule(actions))
+}
+
+/// Returns the `stored` rule if a client has only sent it back. S3 cannot express all of a rule
+/// from the command line, and clients add one rule by writing all of them.
+fn unless_unchanged(sent: Vec<LifecycleRule>, stored: &[LifecycleRule]) -> Vec<LifecycleRule> {
+    let mut by_id = stored.chunk_by(|a, b| a.id == b.id);
+    let is_same = |actions: &&[LifecycleRule]| {
+        parse_rule(&actions[0].id, render_rule(actions)).is_ok_and(|shown| shown == sent)
+    };
+
+    // An expiry takes the rounded age, so that it is never earlier than the client has asked for.
+    let may_stay = |actions: &&[LifecycleRule]| matches!(actions, [one] if one.destination().is_some() || one.objects == sent[0].objects);
+    let unchanged = by_id.find(is_same).filter(may_stay);
+    unchanged.map_or(sent, <[_]>::to_vec)
+}
+
 pub(super) async fn put_bucket_lifecycle_configuration(
     call: &Call,
     request: S3Request<dto::PutBucketLifecycleConfigurationInput>,
 ) -> Reply<dto::PutBucketLifecycleConfigurationOutput> {
     let input = request.input;
+    let mut written = input
+        .lifecycle_configuration
+        .ok_or_else(|| s3_error!(MalformedXML))?;
+    let before = call
+        .client()
+        .lifecycle(bucket_name(&input.bucket)?)
+        .await
+        .s3()?;
+
     let mut rules = Vec::<LifecycleRule>::new();
     let mut ids = std::collections::BTreeSet::new();
-    for (number, rule) in (1..).zip(
-        input
-            .lifecycle_configuration
-            .ok_or_else(|| s3_error!(MalformedXML))?
-            .rules,
-    ) {
+    for (number, rule) in (1..).zip(&mut written.rules) {
+        rule.id.take_if(|id| id.is_empty());
         let id = rule
             .id
-            .clone()
-            .filter(|id| !id.is_empty())
-            .unwrap_or_else(|| format!("unnamed-{number}"));
+            .get_or_insert_with(|| format!("unnamed-{number}"))
+            .clone();
         if !ids.insert(id.clone()) {
             return Err(s3_error!(InvalidArgument, "two rules have the id {id:?}"));
         }
-        rules.extend(parse_rule(&id, rule)?);
+        rules.extend(unless_unchanged(parse_rule(&id, rule.clone())?, &before));
     }
+
     if let Some(minimum) = input.transition_default_minimum_object_size {
         for rule in rules.iter_mut().filter(|rule| moves_any_size(rule)) {
             if minimum.as_str() != DEFAULT_MINIMUM {
@@ -339,6 +374,10 @@ pub(super) async fn put_bucket_lifecycle_configuration(
             S3ErrorCode::InvalidStorageClass,
         )
     })?;
+
+    // Without the text, as below feature level 8, the rules read back in an equivalent form.
+    let text = Setting::LifecycleText(Some(xml::write(|out| written.serialize(out))?));
+    let _ = configure::<()>(call, &input.bucket, text).await;
     reply(dto::PutBucketLifecycleConfigurationOutput {
         transition_default_minimum_object_size,
     })
@@ -364,11 +403,20 @@ pub(super) async fn get_bucket_lifecycle_configuration(
             .larger_than
             .take_if(|size| *size == BELOW_MINIMUM);
     }
+
+    let text = call
+        .client()
+        .document(bucket_name(&request.input.bucket)?, Document::Lifecycle)
+        .await;
+    let written = match text {
+        Ok(Some(text)) => xml::read::<dto::BucketLifecycleConfiguration>(&text)?.rules,
+        _ => Vec::new(),
+    };
     reply(dto::GetBucketLifecycleConfigurationOutput {
         rules: Some(
             rules
                 .chunk_by(|a, b| a.id == b.id)
-                .map(render_rule)
+                .map(|actions| show_rule(actions, &written))
                 .collect(),
         ),
         transition_default_minimum_object_size: minimum,

@@ -13,6 +13,7 @@ use crate::context::{Call, bucket_name};
 use crate::error::IntoS3;
 use crate::presign::encode_path;
 use crate::properties::storage_class;
+use crate::xml;
 
 const MAX_KEYS: i32 = 1000;
 
@@ -30,7 +31,8 @@ struct Listing {
 #[derive(Default)]
 struct Page {
     versions: Vec<dto::ObjectVersion>,
-    markers: Vec<dto::DeleteMarkerEntry>,
+    /// The XML of a listing with history. Clients rely on the order of its versions and markers.
+    history: String,
     prefixes: Vec<dto::CommonPrefix>,
     /// The last name, not encoded, if more follow.
     next: Option<String>,
@@ -139,30 +141,38 @@ impl Listing {
             match kind {
                 VersionKind::Prefix => page.prefixes.push(dto::CommonPrefix { prefix: key }),
                 VersionKind::DeleteMarker { modified_ms } => {
-                    page.markers.push(dto::DeleteMarkerEntry {
+                    let marker = dto::DeleteMarkerEntry {
                         is_latest,
                         key,
                         last_modified: Some(time(modified_ms).into()),
                         owner,
                         version_id,
-                    })
+                    };
+                    page.history += &xml::write(|out| out.content("DeleteMarker", &marker))?;
                 }
                 VersionKind::Object {
                     record,
                     etag: stored,
                     moved_to,
                     ..
-                } => page.versions.push(dto::ObjectVersion {
-                    key,
-                    version_id,
-                    is_latest,
-                    owner,
-                    e_tag: Some(ETag::Strong(etag(stored, record.file))),
-                    last_modified: Some(time(record.modified_ms).into()),
-                    size: Some(record.size as i64),
-                    storage_class: Some(storage_class(moved_to.as_ref()).into()),
-                    ..Default::default()
-                }),
+                } => {
+                    let version = dto::ObjectVersion {
+                        key,
+                        version_id,
+                        is_latest,
+                        owner,
+                        e_tag: Some(ETag::Strong(etag(stored, record.file))),
+                        last_modified: Some(time(record.modified_ms).into()),
+                        size: Some(record.size as i64),
+                        storage_class: Some(storage_class(moved_to.as_ref()).into()),
+                        ..Default::default()
+                    };
+                    if self.with_history {
+                        page.history += &xml::write(|out| out.content("Version", &version))?;
+                    } else {
+                        page.versions.push(version);
+                    }
+                }
             }
         }
         Ok(page)
@@ -270,7 +280,8 @@ pub(super) async fn list_object_versions(
     };
     let marker = input.key_marker.unwrap_or_default();
     let page = listing.page(call, &input.bucket, &marker).await?;
-    Ok(S3Response::new(dto::ListObjectVersionsOutput {
+
+    let mut response = S3Response::new(dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
         prefix: Some(listing.show(&listing.prefix)),
         key_marker: Some(listing.show(&marker)),
@@ -278,14 +289,15 @@ pub(super) async fn list_object_versions(
         is_truncated: Some(page.next.is_some()),
         next_version_id_marker: page.next_version,
         version_id_marker: input.version_id_marker,
-        delete_markers: Some(page.markers),
+
         next_key_marker: page.next.map(|name| listing.show(&name)),
-        versions: Some(page.versions),
         common_prefixes: Some(page.prefixes),
         delimiter: listing.shown_delimiter(),
         encoding_type: input.encoding_type,
         ..Default::default()
-    }))
+    });
+    response.extensions.insert(xml::Children(page.history));
+    Ok(response)
 }
 
 pub(super) async fn list_multipart_uploads(

@@ -47,7 +47,11 @@ fn actions(permission: Permission) -> &'static [&'static str] {
 }
 
 /// Actions that every right includes.
-const BASIC: [&str; 2] = ["GetBucketLocation", "GetBucketVersioning"];
+const BASIC: [&str; 3] = [
+    "GetBucketLocation",
+    "GetBucketObjectLockConfiguration",
+    "GetBucketVersioning",
+];
 
 fn is_listing(permission: Permission) -> bool {
     matches!(
@@ -128,6 +132,36 @@ impl Statement {
             .collect()
     }
 
+    /// Returns the actions in lower case. A trailing wildcard stands for the matching permissions.
+    fn actions(&self) -> Result<BTreeSet<String>, String> {
+        let mut all = BTreeSet::new();
+        for given in strings(&self.action)? {
+            let given = given.to_ascii_lowercase();
+            let Some(prefix) = given.strip_suffix('*') else {
+                all.insert(given);
+                continue;
+            };
+
+            // The only supported condition never holds for an action on an object.
+            let possible = Permission::EVERY
+                .iter()
+                .filter(|permission| self.condition.is_empty() || is_listing(**permission));
+            let names = possible
+                .map(|permission| actions(*permission)[0])
+                .chain(BASIC);
+            let matching = Vec::from_iter(
+                names
+                    .map(|name| format!("s3:{name}").to_ascii_lowercase())
+                    .filter(|name| name.starts_with(prefix)),
+            );
+            if matching.is_empty() {
+                all.insert(given);
+            }
+            all.extend(matching);
+        }
+        Ok(all)
+    }
+
     /// Returns the names that the statement lets a permission cover.
     fn covers(&self, bucket: &str, permission: Permission) -> Result<Vec<Names>, String> {
         let mut has_bucket = false;
@@ -186,11 +220,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             return Err("rights only add to scopes, so the effect must be Allow".into());
         }
         let users = BTreeSet::from_iter(statement.users()?);
-        for action in BTreeSet::from_iter(
-            strings(&statement.action)?
-                .into_iter()
-                .map(str::to_ascii_lowercase),
-        ) {
+        for action in statement.actions()? {
             let is = |name: &&str| {
                 action
                     .strip_prefix("s3:")
@@ -203,7 +233,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
                 .iter()
                 .copied()
                 .find(|permission| actions(*permission).iter().any(is));
-            let permission = permission.ok_or_else(|| format!("no right allows {action:?}; name actions on objects and listings one by one, or give the user a scope"))?;
+            let permission = permission.ok_or_else(|| format!("no right allows {action:?}; settings and locks can be changed only with a scope (`wmall user set`)"))?;
             let target = if is(&actions(permission)[0]) {
                 &mut granted
             } else {
@@ -317,6 +347,25 @@ mod tests {
     }
 
     #[test]
+    fn wildcards_grant_the_matching_permissions() {
+        let granted = |action: Value| {
+            let statement = json!({"Effect": "Allow", "Principal": "a", "Action": action, "Resource": "arn:aws:s3:::*"});
+            let rights = parse("b", &json!({"Statement": statement}).to_string()).unwrap();
+            Vec::from_iter(rights[0].permissions.clone())
+        };
+
+        assert_eq!(granted(json!("s3:*")), Permission::EVERY);
+        assert_eq!(
+            granted(json!([
+                "s3:Get*",
+                "s3:GetObjectRetention",
+                "s3:GetBucketObjectLockConfiguration"
+            ])),
+            [Permission::Read, Permission::ReadVersions]
+        );
+    }
+
+    #[test]
     fn a_restriction_that_rights_cannot_express_rejects_the_policy() {
         let with = |field: &str, value: Value| {
             let mut statement = json!({"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*"});
@@ -331,7 +380,7 @@ mod tests {
             ("Resource", json!("arn:aws:s3:::b/${aws:username}/*")),
             ("Resource", json!("arn:aws:s3:::other/*")),
             ("Resource", json!("arn:aws:s3:::b")),
-            ("Action", json!("s3:*")),
+            ("Action", json!("s3:PutBucket*")),
             ("Action", json!(["s3:GetObject", "s3:PutObjectTagging"])),
             ("Principal", json!({"Service": "*"})),
             (

@@ -81,7 +81,7 @@ impl ClientInner {
     }
 
     /// Fetches and verifies a chunk. Tries the slots in order, moving on when one fails or is slow. When all
-    /// have failed, refreshes the cluster map and retries until the deadline.
+    /// have failed, tries the file's other pools, refreshes the cluster map and retries until the deadline.
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
         mut pool: PoolId,
@@ -90,6 +90,7 @@ impl ClientInner {
     ) -> Result<Vec<Bytes>, RpcError> {
         let begun = self.running.now();
         let mut transferring = Duration::ZERO;
+        let mut tried = vec![pool];
         loop {
             let round = self.running.now();
             // Retrying cannot help a caller who gets no grant.
@@ -102,7 +103,7 @@ impl ClientInner {
                 return Err(error);
             }
             if !self.map.topology().pools.contains_key(&pool) {
-                pool = Box::pin(self.moved_to(origin, pool)).await.unwrap_or(pool);
+                pool = Box::pin(self.next_pool(origin, pool)).await.unwrap_or(pool);
             }
             let topology = self.map.topology();
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
@@ -129,25 +130,29 @@ impl ClientInner {
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
             if topology.pools.len() > 1
-                && let Some(current) = Box::pin(self.moved_to(origin, pool)).await
+                && let Some(current) = Box::pin(self.next_pool(origin, pool)).await
             {
                 pool = current;
-                continue;
+                if !tried.contains(&pool) {
+                    tried.push(pool);
+                    continue;
+                }
             }
             tokio::time::sleep(PAUSE).await;
             Box::pin(self.refresh_for_retry()).await;
         }
     }
 
-    /// Returns a pool that stores a chunk's file, if the file has moved out of `pool`.
-    async fn moved_to(&self, origin: Origin, pool: PoolId) -> Option<PoolId> {
+    /// Returns the pool of a chunk's file to try after `pool`, which the file may have left.
+    async fn next_pool(&self, origin: Origin, pool: PoolId) -> Option<PoolId> {
         let pools = self
             .file_page(origin.file, u64::MAX)
             .await
             .ok()?
             .record
             .pools;
-        let current = *pools.last().filter(|_| !pools.contains(&pool))?;
+        let following = pools.iter().skip_while(|other| **other != pool).nth(1);
+        let current = *following.or(pools.first())?;
         self.need_pool(current).await.ok().map(|()| current)
     }
 

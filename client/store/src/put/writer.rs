@@ -5,7 +5,7 @@ use std::sync::Arc;
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::versions::{ObjectLock, Properties, VersionOutcome};
-use wmall_proto::{ErrorCode, FileId, PoolId, RpcError};
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
 use super::upload::{Put, Upload};
 use super::{PutOptions, PutSummary};
@@ -53,7 +53,7 @@ impl Client {
     /// As [`Client::writer`]. Finishing fails with `Corrupt` unless the file has the id `expected`.
     pub async fn raw_writer(
         &self,
-        mut options: PutOptions,
+        options: PutOptions,
         expected: Option<FileId>,
     ) -> Result<ObjectWriter, ClientError> {
         self.inner.need_map_and_time().await?;
@@ -66,6 +66,37 @@ impl Client {
                     .id
             }
         };
+        self.checked_writer(pool, options, expected)
+    }
+
+    /// Starts writing a stored file to one of its pools again; finish with `Purpose::Repair`. A user
+    /// names an `object` that it may write.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn repair_writer(
+        &self,
+        file: FileId,
+        chunk_size: u32,
+        pool: PoolId,
+        object: Option<(BucketName, ObjectName)>,
+    ) -> Result<ObjectWriter, ClientError> {
+        self.inner.need_map_and_time().await?;
+        self.inner.need_pool(pool).await?;
+
+        let options = PutOptions {
+            chunk_size: Some(chunk_size),
+            object,
+            ..PutOptions::default()
+        };
+        self.checked_writer(pool, options, Some(file))
+    }
+
+    fn checked_writer(
+        &self,
+        pool: PoolId,
+        mut options: PutOptions,
+        expected: Option<FileId>,
+    ) -> Result<ObjectWriter, ClientError> {
         let own_check = options.before_commit.take();
         options.before_commit = Some(Arc::new(move |id, size| match expected {
             Some(expected) if id != expected => Err(RpcError::new(

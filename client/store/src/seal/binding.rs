@@ -25,7 +25,11 @@ impl Subject<'_> {
     fn mac(&self, key: &Key, stored: &Attributes) -> blake3::Hash {
         let part = match self.purpose {
             Purpose::Part(upload, number) => Some((upload, number)),
-            Purpose::Object | Purpose::Completion(_) | Purpose::Move { .. } => None,
+            Purpose::Object
+            | Purpose::Completion(_)
+            | Purpose::Move { .. }
+            | Purpose::Copy { .. }
+            | Purpose::Repair => None,
         };
         let message = codec::encode(&(self.bucket, self.name, part, self.file, stored));
         blake3::keyed_hash(

@@ -25,7 +25,7 @@ impl Context<'_> {
             RpcError::not_found(format!("pool named {pool}"))
                 .hint("`wmall pool ls` lists the pools")
         })?;
-        let created_ms = self.now_ms;
+        let created_ms = self.date_ms();
         let bucket = Bucket {
             name,
             pool: pool.id,
@@ -168,7 +168,7 @@ impl Context<'_> {
             let reason = format!("bucket {name} still contains {versions} noncurrent versions");
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
                 .hint(format!(
-                    "delete them permanently with `wmall rm -r --removed {name}`"
+                    "review them with `wmall rm -r --removed {name}/ --dry-run`; without the last flag, that deletes them permanently"
                 ))
                 .into());
         }
@@ -179,7 +179,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
                 .hint(format!(
-                    "delete them permanently with `wmall bucket rm {name} --purge`"
+                    "review them with `wmall ls --removed {name}`; adding --purge here deletes them permanently"
                 ))
                 .into());
         }
@@ -242,7 +242,7 @@ pub(crate) fn check_quota(
                  uploads; its quota is {quota}"
             );
             Err(RpcError::new(ErrorCode::QuotaExceeded, reason).hint(
-                "raise the quota with `wmall bucket set`, or purge removed objects with `wmall rm --removed`",
+                format!("raise the quota with `wmall bucket set {bucket} --max-{what} {wanted}` or more; `wmall ls --removed {bucket}` lists the removed objects"),
             ))
         }
         _ => Ok(()),

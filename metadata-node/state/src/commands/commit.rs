@@ -14,7 +14,7 @@ use wmall_proto::feed::{FeedItem, PoolChunk};
 use wmall_proto::file::{FileRecord, Pin};
 use wmall_proto::pg::{MAX_SOURCES, PgKey};
 use wmall_proto::rpc::{Ack, CommitOutcome, Response};
-use wmall_proto::versions::{ObjectLock, Properties};
+use wmall_proto::versions::{ObjectLock, Properties, VersionId, VersionRef};
 use wmall_proto::{BucketName, ChunkId, DiskId, ErrorCode, ObjectName, PoolId, RpcError, UploadId};
 
 use crate::command::{FileCommit, PromisedChunk};
@@ -63,7 +63,7 @@ impl Context<'_> {
     /// Commits a file and makes it visible. `annotation` is set if the file has attributes.
     pub(crate) fn commit_file(
         &mut self,
-        file: FileCommit,
+        mut file: FileCommit,
         chunks: Vec<PromisedChunk>,
         annotation: Option<(Purpose, Attributes)>,
     ) -> Outcome {
@@ -75,6 +75,15 @@ impl Context<'_> {
         } else {
             Vec::new()
         };
+        let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
+        if is_repair {
+            if !self.file(&file.id)?.0.record.pools.contains(&file.pool) {
+                return Err(RpcError::not_found(format!("file {} in that pool", file.id)).into());
+            }
+            // The name has only served to authorise the caller.
+            file.object = None;
+        }
+
         let parts = self.staged_parts(&file)?;
         let root = check_manifest(&file, &parts, &chunks)?;
         // The pieces of a part committed in an earlier metadata incarnation may have been deleted since.
@@ -110,7 +119,7 @@ impl Context<'_> {
             root,
             (lists, rest),
             judged,
-            file.object.is_none() && !is_move,
+            file.object.is_none() && !is_move && !is_repair,
         )?;
         if let Some((Purpose::Move { bucket, job }, _)) = annotation {
             self.complete_move(&file.id, &pools_before, file.pool, bucket, job)?;
@@ -135,7 +144,7 @@ impl Context<'_> {
         annotation: (Purpose, Attributes),
         properties: Properties,
     ) -> Outcome {
-        let (Some((bucket, name)), Purpose::Object | Purpose::Completion(_)) =
+        let (Some((bucket, name)), Purpose::Object | Purpose::Completion(_) | Purpose::Copy { .. }) =
             (file.object.clone(), annotation.0)
         else {
             return Err(RpcError::new(
@@ -147,11 +156,22 @@ impl Context<'_> {
         if properties.lock != ObjectLock::default() {
             self.check_lockable(&bucket, properties.lock.retention)?;
         }
+
+        let version = match annotation.0 {
+            Purpose::Copy { origin, .. } if self.txn.versioning(&bucket)?.is_enabled() => {
+                Some(VersionId::Number(origin))
+            }
+            _ => None,
+        };
+        let written = VersionRef {
+            bucket,
+            name,
+            version,
+        };
         Ok(match self.commit_file(file, chunks, Some(annotation))? {
-            Response::Committed(commit) => Response::Version(
-                Some(commit),
-                self.set_properties(&bucket, &name, properties)?,
-            ),
+            Response::Committed(commit) => {
+                Response::Version(Some(commit), self.set_properties(&written, properties)?)
+            }
             other => other,
         })
     }
@@ -169,7 +189,12 @@ impl Context<'_> {
                 return self.check_part(place, (id, *number), file.size - staged);
             }
             Some((Purpose::Completion(id), _)) => staged += self.open_multipart(place, id)?.bytes,
-            Some((Purpose::Object | Purpose::Move { .. }, _)) | None => {}
+            Some((Purpose::Copy { origin, .. }, _)) => {
+                if !self.check_origin(&place.0, &place.1, *origin, Some(file.id))? {
+                    return self.check_history_quota(&place.0, file.size.saturating_sub(staged));
+                }
+            }
+            Some((Purpose::Object | Purpose::Move { .. } | Purpose::Repair, _)) | None => {}
         }
         self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
         annotation.map_or(Ok(()), |(_, attributes)| {
@@ -187,6 +212,23 @@ impl Context<'_> {
         if let Some((Purpose::Part(id, number), attributes)) = annotation {
             return self.add_part(place, (&id, number), file, attributes);
         }
+        if let Some((
+            Purpose::Copy {
+                origin,
+                has_attributes,
+            },
+            attributes,
+        )) = annotation
+        {
+            return self.store_copy(
+                place,
+                file,
+                origin,
+                has_attributes.then_some(attributes),
+                shared,
+            );
+        }
+
         self.point(place, file.id, file.size, shared)?;
         let Some((purpose, attributes)) = annotation else {
             return Ok(());
@@ -493,7 +535,7 @@ impl Context<'_> {
                     pools: Vec::new(),
                     references: 0,
                     pin: Pin::None,
-                    created_ms: self.now_ms,
+                    created_ms: self.date_ms(),
                 };
                 StoredFile { record, lists }
             }

@@ -167,6 +167,9 @@ impl State {
             NameCommand::Version(_, VersionChange::Tags(tags)) => self
                 .check_versions()
                 .and_then(|()| check_tags(tags, MAX_TAGS)),
+            NameCommand::Version(_, VersionChange::CopyMarker(_)) => {
+                self.require_level(wmall_proto::release::WHOLE_COPIES, "copies of versions")
+            }
             NameCommand::Version(..) => self.check_versions(),
             NameCommand::AbortMultipart(..) => self.check_gateways(),
             _ => Ok(()),
@@ -190,7 +193,10 @@ impl State {
         }
     }
 
-    fn require_level(&self, needed: u32, features: &str) -> Result<(), RpcError> {
+    /// Rejects `features` below the level `needed`.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn require_level(&self, needed: u32, features: &str) -> Result<(), RpcError> {
         let level = self.feature_level();
         if level >= needed {
             return Ok(());

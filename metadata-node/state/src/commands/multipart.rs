@@ -169,7 +169,7 @@ impl Context<'_> {
                 number,
                 file: file.id,
                 size: file.size,
-                modified_ms: self.now_ms,
+                modified_ms: self.date_ms(),
                 attributes,
             },
         );
@@ -237,7 +237,7 @@ impl Context<'_> {
     fn schedule_multipart(&mut self, id: &UploadId, mut upload: StoredMultipart, delay_ms: u64) {
         self.txn
             .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
-        upload.due_ms = self.now_ms.saturating_add(delay_ms);
+        upload.due_ms = self.end_of(delay_ms);
         self.txn
             .put(keys::due(upload.due_ms, &Due::Multipart(*id)), &());
         self.txn.put(keys::multipart(id), &upload);

@@ -1,10 +1,11 @@
-//! Sets, removes and restores object names. A name's previous target becomes a removed version, which
+//! Sets and removes object names. A name's previous target becomes a removed version, which
 //! keeps its file alive until the bucket's undelete period expires. With versioning it does not expire.
 
 use wmall_proto::attributes::Attributes;
 use wmall_proto::exact::lower;
 use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
 use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
+use wmall_proto::release::WHOLE_COPIES;
 use wmall_proto::rpc::{Condition, NameCommand, Response};
 use wmall_proto::versions::{KEPT_MS, VersionId, VersionOutcome, VersionRef, Versioning};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
@@ -126,13 +127,15 @@ impl Context<'_> {
             .rename::<Attributes>(keys::attributes(from), to.map(keys::attributes))?;
         self.txn
             .rename::<Labels>(keys::labels(from), to.map(keys::labels))?;
+        self.txn
+            .rename::<u64>(keys::origin(from), to.map(keys::origin))?;
         Ok(self
             .txn
             .rename::<Vec<u8>>(keys::layout(from), to.map(keys::layout))?)
     }
 
     /// Gives the object under `to` the attributes, tags and parts of the version under `from`.
-    fn copy_attributes(&mut self, from: &[u8], to: &[u8]) -> Result<(), Refusal> {
+    pub(super) fn copy_attributes(&mut self, from: &[u8], to: &[u8]) -> Result<(), Refusal> {
         if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes(from))? {
             self.txn.put(keys::attributes(to), &attributes);
         }
@@ -158,13 +161,14 @@ impl Context<'_> {
         let object = ObjectRecord {
             file,
             size,
-            modified_ms: self.now_ms,
+            modified_ms: self.date_ms(),
         };
         let mut is_same = false;
         if let Some(old) = self.txn.get::<ObjectRecord>(&key)? {
             let fate = self.fate_of_replaced(bucket, name, shared)?;
             is_same = old.file == file;
             if is_same && fate != Fate::Kept {
+                self.txn.rename::<u64>(keys::origin(&key), None)?;
                 self.txn.put(key, &object);
                 return Ok(());
             }
@@ -235,11 +239,11 @@ impl Context<'_> {
             let due_ms = if fate == Fate::Kept {
                 KEPT_MS
             } else {
-                self.now_ms.saturating_add(record.rules.undelete_ms)
+                self.end_of(record.rules.undelete_ms)
             };
             let removed = TrashRecord {
                 object,
-                removed_ms: self.now_ms,
+                removed_ms: self.date_ms(),
                 due_ms,
             };
             heir = Some(self.add_version(
@@ -296,6 +300,13 @@ impl Context<'_> {
             VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => {
                 self.index << 16
             }
+            // A copy of a later version must be able to follow this one.
+            VersionId::Null if fate == Fate::Kept && self.has_level(WHOLE_COPIES) => {
+                let origin = self
+                    .txn
+                    .origin(&keys::object(&bucket.name, name), &record.object)?;
+                self.txn.number_on_top(&bucket.name, name, origin)?
+            }
             VersionId::Null => self.next_version()?,
         };
         // One entry may remove several versions of the same name, and each needs its own number.
@@ -335,92 +346,6 @@ impl Context<'_> {
             )?;
         }
         Ok(key)
-    }
-
-    /// Makes a removed version the current object. A version of the history also stays there.
-    fn restore_name(
-        &mut self,
-        bucket: &BucketName,
-        name: &ObjectName,
-        version: Option<u64>,
-    ) -> Outcome {
-        self.bucket(bucket)?;
-        if self
-            .txn
-            .get::<ObjectRecord>(&keys::object(bucket, name))?
-            .is_some()
-        {
-            let reason = format!("object {bucket}/{name} already exists; remove it first");
-            return Err(RpcError::new(ErrorCode::AlreadyExists, reason).into());
-        }
-        let missing = || {
-            RpcError::not_found(format!("removed object {bucket}/{name}"))
-                .hint("`wmall ls --removed` lists the objects that can be restored")
-        };
-        let version = match version {
-            Some(version) => version,
-            None => self.newest_version(bucket, name)?.ok_or_else(missing)?,
-        };
-        let trash: Option<TrashRecord> = self.txn.get(&keys::trash(bucket, name, version))?;
-        let trash = trash.ok_or_else(missing)?;
-        let place = (bucket.clone(), name.clone());
-        let file = (&trash.object.file, trash.object.size);
-        let charged = trash.object.size - self.shared_bytes(&keys::trash(bucket, name, version))?;
-        let is_kept = self
-            .txn
-            .history_entry(bucket, name, VersionId::Number(version))?
-            .is_some();
-        self.check_set_name(
-            &place,
-            Condition::Absent,
-            file,
-            if is_kept { (0, 0) } else { (1, charged) },
-        )?;
-        // Add the new reference before dropping the old one, so that the file is not released in between.
-        self.point(&place, trash.object.file, trash.object.size, 0)?;
-        self.copy_attributes(
-            &keys::trash(bucket, name, version),
-            &keys::object(bucket, name),
-        )?;
-        if !is_kept {
-            self.drop_version(bucket, name, version)?;
-        }
-        Ok(Response::Done)
-    }
-
-    fn newest_version(
-        &self,
-        bucket: &BucketName,
-        name: &ObjectName,
-    ) -> Result<Option<u64>, Refusal> {
-        let mut prefix = keys::trash(bucket, name, 0);
-        prefix.truncate(prefix.len() - 8);
-        if let Some(kept) = self
-            .txn
-            .history(bucket, name, MAX_PURGE)?
-            .iter()
-            .find(|entry| entry.marker_ms.is_none())
-        {
-            // A version with a higher number may have been deleted before this one.
-            let mut newest = None;
-            for key in self.txn.first_after(
-                &prefix,
-                Some(&keys::trash(bucket, name, kept.number - 1)),
-                MAX_PURGE,
-            )? {
-                let removed_ms = self
-                    .txn
-                    .get::<TrashRecord>(&key)?
-                    .map(|record| record.removed_ms);
-                newest =
-                    newest.max(removed_ms.zip(keys::parse_trash(&key).map(|(.., number)| number)));
-            }
-            return Ok(newest.map(|(_, number)| number));
-        }
-        let newest = self.txn.last_under(&prefix)?;
-        Ok(newest
-            .and_then(|key| keys::parse_trash(&key))
-            .map(|(_, _, version)| version))
     }
 
     fn purge(&mut self, bucket: &BucketName, versions: &[(ObjectName, u64)]) -> Outcome {
@@ -503,7 +428,7 @@ impl Context<'_> {
         if purge {
             file.pin = Pin::None;
         } else {
-            let due_ms = self.now_ms.saturating_add(DEFAULT_UNDELETE_MS);
+            let due_ms = self.end_of(DEFAULT_UNDELETE_MS);
             file.pin = Pin::Until(due_ms);
             self.txn.put(keys::due(due_ms, &Due::Pin(*id)), &());
         }

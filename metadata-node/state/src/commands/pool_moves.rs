@@ -80,7 +80,7 @@ impl Context<'_> {
             state: JobState::Running,
             slots: plan.objects,
             bytes: plan.bytes,
-            created_ms: self.now_ms,
+            created_ms: self.date_ms(),
             ended_ms: None,
             ran_ms: 0,
             running_since_ms: Some(self.now_ms),

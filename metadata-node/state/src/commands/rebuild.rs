@@ -28,6 +28,10 @@ use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
 
+/// After a restore, the map's version follows the clock. As a log index it would overflow the version
+/// numbers of objects.
+const MAX_FIRST_INDEX: u64 = 1 << 32;
+
 /// The disks that store a piece of each chunk.
 pub type Holders = BTreeMap<(PoolId, ChunkId), Vec<DiskId>>;
 
@@ -123,10 +127,13 @@ impl State {
     /// Clears dirty marks and repair tickets, since the disks are verified again after the restore.
     pub fn adopt_map(&self, map: &Topology) -> Result<(), StoreError> {
         let last = self.read().applied.log_id;
-        let log_id = last.map_or(LogId::new(1, 0, map.version + 1), |last| LogId {
-            index: last.index + 1,
-            ..last
-        });
+        let log_id = last.map_or(
+            LogId::new(1, 0, map.version.min(MAX_FIRST_INDEX) + 1),
+            |last| LogId {
+                index: last.index + 1,
+                ..last
+            },
+        );
         self.amend(log_id.index, |context| {
             let counters = &mut context.derived.counters;
             counters.next_disk = map

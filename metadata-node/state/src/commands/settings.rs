@@ -30,6 +30,9 @@ impl Context<'_> {
             Setting::Tags(text) => self
                 .txn
                 .set(keys::document(bucket, Document::Tags), &text)?,
+            Setting::LifecycleText(text) => self
+                .txn
+                .set(keys::document(bucket, Document::Lifecycle), &text)?,
             Setting::PublicBlock(block) => self.txn.set(
                 keys::sharing(bucket),
                 &Sharing {
@@ -152,6 +155,7 @@ impl Context<'_> {
             Setting::PublicBlock(None),
             Setting::Cors(None),
             Setting::Tags(None),
+            Setting::LifecycleText(None),
         ] {
             self.configure(bucket, setting)?;
         }

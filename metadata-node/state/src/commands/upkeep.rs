@@ -1,8 +1,12 @@
 //! Stores lifecycle rules and the reports of mirrors, and expires objects.
 
+use std::collections::BTreeMap;
+
+use wmall_proto::copies::UNMONITORED;
 use wmall_proto::health::{MirrorReport, MirrorStatus};
 use wmall_proto::job::JobChange;
 use wmall_proto::lifecycle::{Action, LifecycleRule, MAX_RULES, RuleVersions, deciding_rule};
+use wmall_proto::release::{GUARDED_EXPIRY, WHOLE_COPIES};
 use wmall_proto::rpc::{Condition, Response, UpkeepCommand};
 use wmall_proto::versions::{MAX_TAGS, VersionChange, VersionId, VersionRef, check_tags};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
@@ -17,6 +21,8 @@ use crate::keys;
 /// Maximum number of buckets with lifecycle rules, and of buckets with mirrors.
 const MAX_BUCKETS: usize = 256;
 const MAX_MIRRORS: usize = 8;
+/// Maximum number of mirrors per bucket whose passes are remembered, monitored or not.
+const MAX_REMEMBERED: usize = 64;
 
 fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
     if found <= limit {
@@ -138,19 +144,39 @@ impl Context<'_> {
         } else {
             self.txn.rules(bucket)?
         };
+        let slowest = self
+            .txn
+            .slowest_mirror(bucket, self.derived.counters.feature_level)?;
+
+        let mut sizes_by_rule = BTreeMap::<&str, Vec<u64>>::new();
         for (name, item) in items {
             let Some(candidate) = self.txn.candidate(bucket, &rules, name, *item)? else {
                 continue;
             };
-            if deciding_rule(&rules, &record.rules, &candidate, self.now_ms)
-                .is_none_or(|rule| rule.destination().is_some())
+            let Some(rule) = deciding_rule(&rules, &record.rules, &candidate, self.now_ms) else {
+                continue;
+            };
+            if rule.destination().is_some()
+                || slowest
+                    .as_ref()
+                    .is_some_and(|mirror| mirror.may_lack(&candidate))
             {
                 continue;
             }
-            // An item that is locked stays.
-            if let Err(Refusal::Store(error)) = self.expire_item(bucket, name, *item) {
-                return Err(error.into());
+
+            match self.expire_item(bucket, name, *item) {
+                Ok(()) => sizes_by_rule
+                    .entry(&rule.id)
+                    .or_default()
+                    .push(candidate.size.unwrap_or(0)),
+                // An item that is locked stays.
+                Err(Refusal::Answer(_)) => {}
+                Err(error) => return Err(error),
             }
+        }
+
+        if self.has_level(GUARDED_EXPIRY) {
+            self.emit_expiries(bucket.as_str(), sizes_by_rule)?;
         }
         Ok(Response::Done)
     }
@@ -196,6 +222,13 @@ impl Context<'_> {
     ) -> Outcome {
         self.bucket(&bucket)?;
         check_label("the name of a mirror", &name)?;
+        if let Some(report) = report.as_ref().filter(|_| self.has_level(WHOLE_COPIES)) {
+            self.record_pass(&bucket, &name, report.completed_in_ms)?;
+            if report.max_lag_ms == UNMONITORED {
+                return Ok(Response::Done);
+            }
+        }
+
         let key = keys::mirrors(&bucket);
         let mut all: Vec<MirrorStatus> = self.txn.get(&key)?.unwrap_or_default();
         let known = all
@@ -229,11 +262,36 @@ impl Context<'_> {
         self.store_for_bucket(keys::MIRRORS, key, all)
     }
 
+    /// Records the start of a mirror's pass or, with its duration, its completion.
+    fn record_pass(
+        &mut self,
+        bucket: &BucketName,
+        name: &str,
+        completed_in_ms: Option<u64>,
+    ) -> Result<(), Refusal> {
+        let mut passes = self.txn.mirror_passes(bucket)?;
+        let times = passes.entry(name.into()).or_default();
+        match completed_in_ms {
+            None => times.latest_ms = self.date_ms(),
+            // The report may have been delayed, or another process may have begun a pass since.
+            Some(ms) => times.complete_ms = times.latest_ms.min(self.date_ms().saturating_sub(ms)),
+        }
+
+        if passes.len() > MAX_REMEMBERED
+            && let Some((oldest, _)) = passes.iter().min_by_key(|(_, times)| times.latest_ms)
+        {
+            passes.remove(&oldest.clone());
+        }
+        self.txn.put(keys::mirror_passes(bucket), &passes);
+        Ok(())
+    }
+
     /// Ends the background work on a bucket that is being removed.
     pub(crate) fn end_upkeep(&mut self, bucket: &BucketName) -> Result<(), Refusal> {
         for key in [
             keys::lifecycle(bucket),
             keys::mirrors(bucket),
+            keys::mirror_passes(bucket),
             keys::previous_pool(bucket),
         ] {
             self.txn.remove(key);

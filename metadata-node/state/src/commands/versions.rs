@@ -3,6 +3,7 @@
 use wmall_kv::StoreError;
 use wmall_proto::exact::lower;
 use wmall_proto::file::TrashRecord;
+use wmall_proto::release::WHOLE_COPIES;
 use wmall_proto::rpc::{Condition, Response};
 use wmall_proto::versions::{
     KEPT_MS, ObjectLock, Properties, Retention, VersionChange, VersionId, VersionOutcome,
@@ -10,11 +11,10 @@ use wmall_proto::versions::{
 };
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
-use super::buckets::check_quota;
 use super::names::{Fate, check_condition};
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
-use crate::history::{BucketHistory, HistoryEntry, Labels, Located, StoredVersion};
+use crate::history::{BucketHistory, HistoryEntry, Labels, Located, StoredVersion, highest_origin};
 use crate::keys;
 
 impl Context<'_> {
@@ -47,8 +47,15 @@ impl Context<'_> {
     /// below 2⁵³ for JSON.
     pub(crate) fn next_version(&mut self) -> Result<u64, StoreError> {
         let number = (self.txn.get::<u64>(keys::LAST_VERSION)?.unwrap_or(0) + 1)
-            .max(self.now_ms.saturating_mul(1000))
+            .max(self.date_ms().saturating_mul(1000))
             .max((self.index + 1) << 16);
+        let is_runaway = number > highest_origin(self.date_ms()) && self.has_level(WHOLE_COPIES);
+        let number = if is_runaway {
+            self.date_ms() * 1000
+        } else {
+            number
+        };
+
         self.txn.put(keys::LAST_VERSION.to_vec(), &number);
         Ok(number)
     }
@@ -145,7 +152,12 @@ impl Context<'_> {
         if let Some(entry) = self.replaced_entry(bucket, name)? {
             self.release_entry(bucket, name, entry)?;
         }
-        let number = self.next_version()?;
+
+        let mut number = self.next_version()?;
+        if self.has_level(WHOLE_COPIES) {
+            // A copy may come from a cluster whose clock is ahead.
+            number = self.txn.number_on_top(bucket, name, number)?;
+        }
         Ok((
             number,
             if self.txn.versioning(bucket)?.is_enabled() {
@@ -162,29 +174,41 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(), Refusal> {
-        let retention = match self.txn.versioning(bucket)? {
-            Versioning::Off => return Ok(()),
-            Versioning::Locking(Some(default)) => Some(Retention {
-                mode: default.mode,
-                until_ms: self.now_ms.saturating_add(default.period_ms).min(KEPT_MS),
-            }),
-            _ => None,
-        };
-        let (_, id) = self.begin_version(bucket, name)?;
-        let labels = Labels {
-            id,
-            lock: ObjectLock {
-                retention,
-                legal_hold: false,
-            },
-            ..Labels::default()
-        };
-        self.txn
-            .set(keys::labels(&keys::object(bucket, name)), &labels)?;
+        if self.txn.versioning(bucket)? == Versioning::Off {
+            return Ok(());
+        }
+
+        let key = keys::object(bucket, name);
+        let (number, id) = self.begin_version(bucket, name)?;
+        self.label_version(bucket, &key, id)?;
+
         if id == VersionId::Null {
             self.txn.remove(keys::null_entry(bucket, name));
+            if self.has_level(WHOLE_COPIES) {
+                self.txn.put(keys::origin(&key), &number);
+            }
         }
         Ok(())
+    }
+
+    /// Gives the new version under `key` an id, and the bucket's default retention.
+    pub(super) fn label_version(
+        &mut self,
+        bucket: &BucketName,
+        key: &[u8],
+        id: VersionId,
+    ) -> Result<(), StoreError> {
+        let mut labels = Labels {
+            id,
+            ..Labels::default()
+        };
+        if let Versioning::Locking(Some(default)) = self.txn.versioning(bucket)? {
+            labels.lock.retention = Some(Retention {
+                mode: default.mode,
+                until_ms: self.end_of(default.period_ms).min(KEPT_MS),
+            });
+        }
+        self.txn.set(keys::labels(key), &labels)
     }
 
     pub(crate) fn add_marker(
@@ -202,7 +226,7 @@ impl Context<'_> {
             HistoryEntry {
                 number,
                 id,
-                marker_ms: Some(self.now_ms),
+                marker_ms: Some(self.date_ms()),
             },
             true,
         )?;
@@ -221,14 +245,12 @@ impl Context<'_> {
         entry: HistoryEntry,
     ) -> Result<(), Refusal> {
         if let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
-            let due_ms = self
-                .now_ms
-                .saturating_add(self.bucket(bucket)?.rules.undelete_ms);
+            let due_ms = self.end_of(self.bucket(bucket)?.rules.undelete_ms);
             self.txn.put(
                 version.key,
                 &TrashRecord {
                     object: version.record,
-                    removed_ms: self.now_ms,
+                    removed_ms: self.date_ms(),
                     due_ms,
                 },
             );
@@ -271,11 +293,11 @@ impl Context<'_> {
     /// Stores the properties of an object that this command has written.
     pub(crate) fn set_properties(
         &mut self,
-        bucket: &BucketName,
-        name: &ObjectName,
+        written: &VersionRef,
         properties: Properties,
     ) -> Result<VersionOutcome, Refusal> {
-        let mut version = self.version(&VersionRef::latest(bucket, name))?;
+        let VersionRef { bucket, name, .. } = written;
+        let mut version = self.version(written)?;
         let Properties { tags, lock, parts } = properties;
         version.labels.tags = tags;
         version.labels.lock = ObjectLock {
@@ -311,6 +333,9 @@ impl Context<'_> {
             VersionChange::Delete { condition, bypass } => {
                 return self.delete_version(wanted, condition, bypass);
             }
+            VersionChange::CopyMarker(origin) => {
+                return self.copy_marker(bucket, &wanted.name, origin);
+            }
             VersionChange::Tags(tags) => {
                 let mut version = found?;
                 version.labels.tags = tags;
@@ -345,6 +370,26 @@ impl Context<'_> {
         })
     }
 
+    /// Makes the newest entry of a history the current object, unless it is a delete marker.
+    pub(super) fn promote_newest(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), Refusal> {
+        if let Some(Located::Version(StoredVersion {
+            key,
+            record,
+            entry: Some(entry),
+            ..
+        })) = self.txn.locate(&VersionRef::latest(bucket, name))?
+        {
+            self.link(bucket, name, &record)?;
+            self.move_attributes(&key, Some(&keys::object(bucket, name)))?;
+            self.drop_version(bucket, name, entry.number)?;
+        }
+        Ok(())
+    }
+
     fn delete_version(
         &mut self,
         wanted: &VersionRef,
@@ -363,12 +408,7 @@ impl Context<'_> {
             (_, None) if history.versioning != Versioning::Off => {
                 check_condition(bucket, name, None, condition)?;
                 self.check_replaced_entry(bucket, name)?;
-                check_quota(
-                    bucket,
-                    "objects",
-                    record.objects + record.trash + history.markers + 1,
-                    record.rules.max_objects,
-                )?;
+                self.check_history_quota(bucket, 0)?;
                 return self.add_marker(bucket, name);
             }
             (None, _) => return Err(RpcError::not_found(format!("object {wanted}")).into()),
@@ -387,17 +427,7 @@ impl Context<'_> {
                 }
             }
         }
-        if let Some(Located::Version(StoredVersion {
-            key,
-            record,
-            entry: Some(entry),
-            ..
-        })) = self.txn.locate(&VersionRef::latest(bucket, name))?
-        {
-            self.link(bucket, name, &record)?;
-            self.move_attributes(&key, Some(&keys::object(bucket, name)))?;
-            self.drop_version(bucket, name, entry.number)?;
-        }
+        self.promote_newest(bucket, name)?;
         self.forget_null_entry(bucket, name)?;
         Ok(VersionOutcome {
             id: wanted

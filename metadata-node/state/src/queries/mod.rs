@@ -2,6 +2,7 @@
 //! queries are the exception: they take the lock only to copy their input.
 
 pub(crate) mod challenge_targets;
+mod copies;
 mod delimited;
 mod gateway;
 pub(crate) mod grades;
@@ -19,6 +20,7 @@ use wmall_kv::{Pair, StoreError};
 use wmall_placement::{GroupFact, PieceFact, SlotFact, grade};
 use wmall_proto::capacity::UsageSample;
 use wmall_proto::chunk::{ChunkView, MAX_CHUNKS_PER_COMMIT, PieceState, PieceView};
+use wmall_proto::event::{Event, EventKind};
 use wmall_proto::file::{FilePage, ObjectEntry, ObjectRecord, TrashEntry};
 use wmall_proto::job::Job;
 use wmall_proto::layout::LayoutDraft;
@@ -108,6 +110,7 @@ impl State {
     ) -> Result<QueryReply, QueryError> {
         let answer = match query {
             Query::MovePlan(request, cursor) => self.plan_move(request, cursor),
+            Query::RulePlan(bucket, rule, cursor) => self.plan_rule(bucket, rule, cursor),
             Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, silent),
             Query::Grades(of) => self.grades_of(of, silent).map(QueryReply::Grades),
             _ => self.answer(query, silent),
@@ -219,15 +222,13 @@ impl State {
                     .collect::<Result<_, _>>()?;
                 Ok(QueryReply::Audit { lines, more })
             }
-            Query::Events { first, limit } => {
-                let after = first.checked_sub(1).map(keys::event);
-                let (pairs, more) = self.page(keys::EVENTS, after.as_deref(), *limit)?;
-                let events = pairs
-                    .iter()
-                    .map(|(_, value)| decode(value))
-                    .collect::<Result<_, _>>()?;
-                Ok(QueryReply::Events { events, more })
-            }
+            // Clients of 0.3.0 cannot decode later kinds.
+            Query::Events { first, limit } => self.events(*first, *limit, |kind| {
+                !matches!(kind, EventKind::ObjectsExpired { .. })
+            }),
+            Query::AllEvents { first, limit } => self.events(*first, *limit, |_| true),
+            Query::VersionRecords(listing) => self.version_records(&derived.topology, listing),
+            Query::MirrorCoverage(bucket) => self.mirror_coverage(&derived.counters, bucket),
             Query::Lifecycle(bucket) => self.lifecycle(bucket).map(QueryReply::Lifecycle),
             Query::ImportedKeys(after) => self.imported_keys(after.as_ref()),
             Query::AccessHeld => Ok(QueryReply::AccessHeld(self.is_access_held()?)),
@@ -245,6 +246,7 @@ impl State {
             | Query::Upkeep
             | Query::Traffic
             | Query::MovePlan(..)
+            | Query::RulePlan(..)
             | Query::Layout
             | Query::Grades(_)
             | Query::Groups { .. } => Err(RpcError::new(
@@ -258,6 +260,29 @@ impl State {
                     record.is_some_and(|r| r.condemned.is_none()),
                 ))
             }
+        }
+    }
+
+    /// Returns a page of events, which is empty only at the end of the log.
+    fn events(
+        &self,
+        first: u64,
+        limit: u32,
+        is_wanted: fn(&EventKind) -> bool,
+    ) -> Result<QueryReply, QueryError> {
+        let mut after = first.checked_sub(1).map(keys::event);
+        loop {
+            let (mut pairs, more) = self.page(keys::EVENTS, after.as_deref(), limit)?;
+            let mut events: Vec<Event> = pairs
+                .iter()
+                .map(|(_, value)| decode(value))
+                .collect::<Result<_, _>>()?;
+            events.retain(|event| is_wanted(&event.what));
+
+            if !more || !events.is_empty() {
+                return Ok(QueryReply::Events { events, more });
+            }
+            after = pairs.pop().map(|(key, _)| key);
         }
     }
 

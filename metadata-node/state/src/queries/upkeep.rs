@@ -11,8 +11,8 @@ use wmall_proto::capacity::UsageSample;
 use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::health::MirrorStatus;
 use wmall_proto::lifecycle::{
-    Cursor, Destination, LifecycleRule, MoveJob, MovePlan, MoveRequest, Selection, Standing,
-    deciding_rule,
+    Cursor, Destination, LifecycleRule, MoveJob, MovePlan, MoveRequest, RulePlan, Selection,
+    Standing, deciding_rule,
 };
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::QueryReply;
@@ -292,10 +292,77 @@ impl State {
         request: &MoveRequest,
         cursor: &Cursor,
     ) -> Result<QueryReply, QueryError> {
-        let page = self.due_by_request(request, self.clock().now_ms, cursor)?;
+        // Objects are dated ahead of a lagging cluster clock.
+        let at_ms = if request.objects.older_than_ms == 0 {
+            u64::MAX
+        } else {
+            self.clock().now_ms
+        };
+        let page = self.due_by_request(request, at_ms, cursor)?;
         let mut plan = MovePlan::default();
         page.moves.values().for_each(|due| plan += due.plan);
         Ok(QueryReply::MovePlan(plan, page.next))
+    }
+
+    pub(super) fn plan_rule(
+        &self,
+        name: &BucketName,
+        rule: &LifecycleRule,
+        cursor: &Cursor,
+    ) -> Result<QueryReply, QueryError> {
+        let bucket = self.bucket(name)?;
+        let txn = Txn::new(&*self.store);
+        let now_ms = self.clock().now_ms;
+        let (versions, next) = self.items(&bucket, &rule.objects.prefix, cursor)?;
+
+        let mut plan = RulePlan::default();
+        for version in versions {
+            let Some(candidate) = txn.candidate(
+                name,
+                std::slice::from_ref(rule),
+                &version.name,
+                version.item,
+            )?
+            else {
+                continue;
+            };
+            let is_spared = rule.destination().is_none()
+                && txn.is_locked(&bucket, &version.name, version.item, now_ms)?;
+            match rule.due_ms(&bucket.rules, &candidate) {
+                Some(due_ms) if due_ms <= now_ms && !is_spared => {
+                    plan.objects += 1;
+                    plan.bytes += candidate.size.unwrap_or(0);
+                }
+                Some(due_ms) if due_ms < u64::MAX => plan.later += 1,
+                _ => {}
+            }
+        }
+        Ok(QueryReply::RulePlan(plan, next))
+    }
+
+    /// Returns the name of a monitored mirror that may lack one of these items, which therefore
+    /// cannot expire yet.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn awaited_mirror(
+        &self,
+        bucket: &BucketName,
+        items: &[(ObjectName, Item)],
+    ) -> Result<Option<String>, StoreError> {
+        let txn = Txn::new(&*self.store);
+        let Some(mirror) = txn.slowest_mirror(bucket, self.feature_level())? else {
+            return Ok(None);
+        };
+
+        for (name, item) in items {
+            if txn
+                .candidate(bucket, &[], name, *item)?
+                .is_some_and(|candidate| mirror.may_lack(&candidate))
+            {
+                return Ok(Some(mirror.name));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the next page of objects that are due at `now_ms` to move or to expire, as `kind` selects.

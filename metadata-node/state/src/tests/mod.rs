@@ -1,6 +1,7 @@
 //! Tests that drive the state machine directly, one Raft entry at a time.
 
 mod answers;
+mod copies;
 mod crash;
 mod dump;
 mod garbage;
@@ -90,6 +91,18 @@ impl Machine {
         };
         machine
             .run(Command::CreateBucket { name, pool, rules })
+            .unwrap();
+        machine
+    }
+
+    /// Like `new`, at the newest feature level.
+    fn upgraded() -> Self {
+        let mut machine = Self::new();
+        let level = wmall_proto::Release::own().newest_level;
+        machine
+            .run(Command::Operate(
+                crate::command::Operate::RaiseFeatureLevel(level),
+            ))
             .unwrap();
         machine
     }

@@ -11,7 +11,7 @@ use wmall_proto::versions::*;
 use super::garbage::{file_of, named, remove, restore};
 use super::*;
 
-const DELETE: VersionChange = VersionChange::Delete {
+pub(super) const DELETE: VersionChange = VersionChange::Delete {
     condition: Condition::None,
     bypass: false,
 };
@@ -20,11 +20,11 @@ const BYPASS: VersionChange = VersionChange::Delete {
     bypass: true,
 };
 
-fn versioning(wanted: Versioning) -> Command {
+pub(super) fn versioning(wanted: Versioning) -> Command {
     Command::Configure(b(), Setting::Versioning(wanted))
 }
 
-fn change(name: &str, version: Option<VersionId>, change: VersionChange) -> Command {
+pub(super) fn change(name: &str, version: Option<VersionId>, change: VersionChange) -> Command {
     Command::Name(NameCommand::Version(
         VersionRef {
             bucket: b(),
@@ -35,7 +35,7 @@ fn change(name: &str, version: Option<VersionId>, change: VersionChange) -> Comm
     ))
 }
 
-fn rule(action: Action, older_than_ms: u64, filter: RuleFilter) -> LifecycleRule {
+pub(super) fn rule(action: Action, older_than_ms: u64, filter: RuleFilter) -> LifecycleRule {
     LifecycleRule {
         id: "rule".into(),
         objects: Selection {
@@ -66,7 +66,7 @@ impl Machine {
         outcome.id.unwrap_or_default()
     }
 
-    fn put_version(&mut self, name: &str, content: u64) -> VersionId {
+    pub(super) fn put_version(&mut self, name: &str, content: u64) -> VersionId {
         let Command::CommitFile { file, chunks } = named(&[content], name, Condition::None) else {
             panic!()
         };
@@ -79,7 +79,7 @@ impl Machine {
     }
 
     /// Lists all versions in pages, and passes each to `visit` before the next page is read.
-    fn walk(
+    pub(super) fn walk(
         &mut self,
         delimiter: &str,
         limit: u32,
@@ -111,7 +111,7 @@ impl Machine {
         }
     }
 
-    fn ids_after_rules(&mut self, wait_ms: u64) -> Vec<VersionId> {
+    pub(super) fn ids_after_rules(&mut self, wait_ms: u64) -> Vec<VersionId> {
         self.wait(wait_ms);
         self.apply_rules();
         self.walk("", 10, |_, _| {})
@@ -147,7 +147,11 @@ fn a_new_null_version_is_listed_once_while_older_versions_are_deleted() {
 }
 
 fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
-    let mut m = Machine::new();
+    run_history_on(Machine::new(), steps, limit);
+    run_history_on(Machine::upgraded(), steps, limit);
+}
+
+fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
     let mut model = BTreeMap::<&str, Vec<(VersionId, Option<FileId>)>>::new();
     let mut state = Versioning::Off;
     for &(step, name, choice) in steps {
@@ -233,11 +237,9 @@ fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
     })
     .unwrap();
     m.recount();
-    assert!(
-        !m.pairs()
-            .keys()
-            .any(|key| b"AVXYZx".contains(&key[0]) || key.starts_with(b"Eb"))
-    );
+    assert!(!m.pairs().keys().any(|key| b"AVXYZx".contains(&key[0])
+        || key.starts_with(b"Eb")
+        || key.starts_with(b"Eo")));
 }
 
 #[test]

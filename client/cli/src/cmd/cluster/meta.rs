@@ -51,15 +51,18 @@ pub(crate) enum MetaCommand {
     /// The survivor becomes the only member and keeps its whole log. Changes that only the lost members had
     /// acknowledged are lost.
     Recover(RecoverArgs),
+    /// List everything that a metadata restore brought back and that can expose, move or delete data.
+    Review,
     /// Review the access that a metadata restore brought back, and let gateways serve again.
     AllowAccess {
-        /// Only list the users, access keys, public buckets and retention periods.
+        /// Only print the list of `wmall meta review`.
         #[arg(long)]
         dry_run: bool,
     },
     /// Re-enable deletion of data after a metadata restore.
     ///
-    /// A restore suspends deletion. Check your data before you run this command.
+    /// A restore suspends deletion, lifecycle rules, jobs and mirrors. Check your data and
+    /// `wmall meta review` before you run this command.
     AllowDeletion {
         /// Allow deletion even if chunks are unreadable or the chain's archive has a gap. Pieces needed to
         /// recover them may then be deleted.
@@ -158,6 +161,7 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             .await
         }
         MetaCommand::Recover(args) => super::recover::recover(context, &args).await,
+        MetaCommand::Review => super::restored::allow_access(context, true).await,
         MetaCommand::AllowAccess { dry_run } => {
             super::restored::allow_access(context, dry_run).await
         }

@@ -1,20 +1,23 @@
-//! `wmall meta allow-access`: shows the rights and rules that a restore has set back, and ends the hold on access.
+//! `wmall meta review` and `allow-access`: show what a restore has set back, and end the hold on access.
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_client::Client;
 use wmall_metadata_node::SnapshotSummary;
+use wmall_proto::grant::Enforcement;
 use wmall_proto::identity::Scope;
-use wmall_proto::pool::RETAIN_FOREVER_MS;
-use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES};
+use wmall_proto::pool::{Bucket, RETAIN_FOREVER_MS};
+use wmall_proto::release::{GATEWAYS, GRANTS, GUARDED_RESTORES, LIFECYCLE};
+use wmall_proto::sharing::Document;
 use wmall_proto::versions::Versioning;
 
 use crate::cmd::context::Context;
-use crate::cmd::render::show_versioning;
+use crate::cmd::render::{describe_effect, show_versioning};
 use crate::exit::Failure;
 use crate::output::table;
 
-pub(super) const WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks and, below feature level 7, \
-    revocations are as in the snapshot; review them with `wmall meta allow-access --dry-run`, and repeat later changes";
+pub(super) const WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks, lifecycle rules, jobs and, below feature level 7, \
+    revocations are as in the snapshot; review them with `wmall meta review`, and repeat later changes";
 
 /// A snapshot that was restored.
 #[derive(Serialize, JsonSchema)]
@@ -28,70 +31,158 @@ pub(crate) struct Restored {
 /// A right or a rule that may have changed since the backup.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Reviewed {
-    /// `revoked`, `user`, `access key`, `bucket`, `right` or `versioning`.
+    /// `revoked`, `user`, `access key`, `read grants`, `bucket`, `right`, `versioning`, `cors`,
+    /// `readers`, `rule`, `removed`, `job` or `mirror`.
     kind: &'static str,
     name: String,
     state: String,
 }
 
-pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(), Failure> {
-    let store = context.connect().await?;
-    let level = store.status().await?.feature_level;
-    let mut all = Vec::new();
-    let mut add = |kind, name: &dyn ToString, state| {
-        all.push(Reviewed {
+struct Review<'a> {
+    store: &'a Client,
+    level: u32,
+    all: Vec<Reviewed>,
+}
+
+impl Review<'_> {
+    fn add(&mut self, kind: &'static str, name: impl ToString, state: impl ToString) {
+        self.all.push(Reviewed {
             kind,
             name: name.to_string(),
-            state,
-        })
-    };
-    let join = |scopes: &[Scope]| Vec::from_iter(scopes.iter().map(ToString::to_string)).join(" ");
-    for revoked in &store.current_topology().await?.revoked {
-        add(
-            "revoked",
-            &revoked.actor.name,
-            revoked.actor.role.to_string(),
-        );
+            state: state.to_string(),
+        });
     }
-    for user in store.users().await? {
-        add("user", &user.name, join(&user.scopes));
+
+    async fn add_principals(&mut self) -> Result<(), Failure> {
+        let join =
+            |scopes: &[Scope]| Vec::from_iter(scopes.iter().map(ToString::to_string)).join(" ");
+        for revoked in &self.store.current_topology().await?.revoked {
+            self.add("revoked", &revoked.actor.name, revoked.actor.role);
+        }
+        for user in self.store.users().await? {
+            self.add("user", user.name, join(&user.scopes));
+        }
+
+        if self.level >= GATEWAYS {
+            for key in self.store.keys().await? {
+                self.add(
+                    "access key",
+                    key.id,
+                    format!("for {} {}", key.user, join(&key.scopes)).trim_end(),
+                );
+            }
+        }
+        if self.level >= GRANTS && self.store.enforcement().await? == Enforcement::Off {
+            self.add(
+                "read grants",
+                "*",
+                "OFF: any user can read any file by its CID",
+            );
+        }
+        Ok(())
     }
-    for key in if level >= GATEWAYS {
-        store.keys().await?
-    } else {
-        Vec::new()
-    } {
-        add(
-            "access key",
-            &key.id,
-            format!("for {} {}", key.user, join(&key.scopes))
-                .trim_end()
-                .into(),
-        );
-    }
-    for bucket in store.buckets().await? {
-        let is_public = level >= GATEWAYS && store.is_public(bucket.name.clone()).await?;
+
+    async fn add_access(&mut self, bucket: &Bucket) -> Result<(), Failure> {
+        let name = &bucket.name;
+        let is_public = self.level >= GATEWAYS && self.store.is_public(name.clone()).await?;
+        let access = if is_public { "PUBLIC" } else { "private" };
         let retention = match bucket.rules.retention_ms {
             0 => "none".into(),
             RETAIN_FOREVER_MS => "forever".into(),
             ms => wmall_proto::health::span(ms),
         };
-        add(
-            "bucket",
-            &bucket.name,
-            format!(
-                "{}, retention {retention}",
-                if is_public { "PUBLIC" } else { "private" }
-            ),
-        );
-        for right in store.sharing(bucket.name.clone()).await?.rights {
-            add("right", &bucket.name, right.to_string());
+        self.add("bucket", name, format!("{access}, retention {retention}"));
+
+        for right in self.store.sharing(name.clone()).await?.rights {
+            self.add("right", name, right);
         }
-        match store.versioning(bucket.name.clone()).await? {
-            Versioning::Off => {}
-            versioning => add("versioning", &bucket.name, show_versioning(versioning)),
+        if self
+            .store
+            .document(name.clone(), Document::Cors)
+            .await?
+            .is_some()
+        {
+            self.add("cors", name, "other sites' pages may send requests");
         }
+        if self.store.raw_bucket(name).await?.1.is_some() {
+            self.add(
+                "readers",
+                name,
+                format!("as in the backup; the owner runs `wmall seal restore {name}`"),
+            );
+        }
+        Ok(())
     }
+
+    async fn add_removals(&mut self, bucket: &Bucket) -> Result<(), Failure> {
+        let name = &bucket.name;
+        match self.store.versioning(name.clone()).await? {
+            Versioning::Off => {}
+            versioning => self.add("versioning", name, show_versioning(versioning)),
+        }
+        if bucket.trash > 0 {
+            self.add(
+                "removed",
+                name,
+                format!(
+                    "{} version(s); `wmall ls --removed {name}` shows when they expire",
+                    bucket.trash
+                ),
+            );
+        }
+
+        if self.level >= LIFECYCLE {
+            for rule in self.store.lifecycle(name.clone()).await? {
+                let plan = self.store.plan_rule(name, &rule).await?;
+                self.add(
+                    "rule",
+                    name,
+                    format!("{}: {}", rule.id, describe_effect(&rule, plan)),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    async fn add_background_work(&mut self) -> Result<(), Failure> {
+        for job in self.store.jobs().await?.into_iter().map(|view| view.job) {
+            if !job.state.has_ended() {
+                self.add(
+                    "job",
+                    job.number,
+                    format!(
+                        "{} {} ({})",
+                        job.kind.as_str(),
+                        job.what,
+                        job.state.as_str()
+                    ),
+                );
+            }
+        }
+        for mirror in self.store.upkeep().await?.mirrors {
+            self.add("mirror", mirror.bucket, mirror.name);
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    let level = store.status().await?.feature_level;
+
+    let mut review = Review {
+        store: &store,
+        level,
+        all: Vec::new(),
+    };
+    review.add_principals().await?;
+    for bucket in store.buckets().await? {
+        review.add_access(&bucket).await?;
+        review.add_removals(&bucket).await?;
+    }
+    review.add_background_work().await?;
+
+    let all = review.all;
     context.format.print(&all, |all| {
         table(
             &["kind", "name", "state"],
@@ -101,7 +192,8 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     })?;
     if dry_run {
         context.confirm(
-            "correct these with `wmall node revoke`, `user set`, `key rm`, `bucket set` and `bucket rights`",
+            "correct these with `wmall node revoke`, `user set`, `key rm`, `bucket set`, `bucket rights`, \
+             `bucket lifecycle` and `job cancel`; copy newer objects back with `wmall mirror COPY BUCKET --if-newer keep`",
         );
     } else if level >= GUARDED_RESTORES {
         store.allow_access().await?;

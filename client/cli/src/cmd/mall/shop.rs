@@ -173,8 +173,8 @@ async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
             let hint = format!("create it with `wmall bucket create {name} --undelete 0s`");
             return Err(Failure::from(missing).hint(hint));
         }
-        Ok(bucket) if bucket.rules.undelete_ms > 0 || bucket.rules.retention_ms > 0 => context.confirm(
-            format!("warning: {name} has an undelete period or retention, so deleted addresses remain there"),
+        Ok(bucket) if store.versioning(name.clone()).await?.keeps_deleted(&bucket.rules) => context.confirm(
+            format!("warning: {name} has an undelete period, retention or versioning, so deleted addresses remain there"),
         ),
         _ => {}
     }

@@ -4,18 +4,21 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 use wmall_client::Client;
+use wmall_proto::capacity::CapacityReport;
 use wmall_proto::lifecycle::{
-    Action, Destination, LifecycleRule, MovePlan, MoveRequest, RuleFilter, RuleVersions, Selection,
+    Action, Destination, LifecycleRule, MovePlan, MoveRequest, RuleFilter, RulePlan, Selection,
 };
 use wmall_proto::{BucketName, PoolName};
 use wmall_runtime::human::show_ms;
 
 use crate::cmd::cluster::job::{describe, wait_for_job};
+use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_bytes, parse_duration};
 use crate::cmd::render::fields;
+use crate::cmd::render::{describe_action, describe_effect};
 use crate::exit::Outcome;
-use crate::output::{bytes, table, time};
+use crate::output::{bytes, table};
 
 #[derive(Debug, Args)]
 pub(crate) struct ObjectArgs {
@@ -62,7 +65,7 @@ pub(crate) struct MoveArgs {
     /// Pool to move the objects to.
     #[arg(long)]
     pool: PoolName,
-    /// Show the space that the move needs and saves, and change nothing.
+    /// Show the space that the move needs and saves, and its peak. Change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Wait for the job to finish.
@@ -85,6 +88,8 @@ pub(crate) enum LifecycleCommand {
         /// Remove the objects, once their retention has ended.
         #[arg(long, conflicts_with = "rate", requires = "older_than")]
         expire: bool,
+        #[command(flatten)]
+        consent: Consent,
     },
     /// List a bucket's rules.
     Ls {
@@ -100,7 +105,52 @@ pub(crate) enum LifecycleCommand {
     },
 }
 
-fn describe_plan(plan: &MovePlan) -> String {
+/// What a move would do, and how full it would make the cluster.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+pub(crate) struct MoveForecast {
+    #[serde(flatten)]
+    plan: MovePlan,
+    /// The highest completeness ratio during the move, in millionths.
+    peak_ppm: u64,
+    /// The ratio once the old pieces are deleted, in millionths.
+    final_ppm: u64,
+    /// Whether the move pauses at its peak, to leave room for users.
+    waits_for_space: bool,
+}
+
+impl MoveForecast {
+    fn new(plan: MovePlan, capacity: &CapacityReport) -> Self {
+        let with_both = capacity.ratio_with(plan.needed_bytes);
+        let ceiling = capacity.move_ceiling_ppm(plan.released_bytes > plan.needed_bytes, 0);
+        let peak_ppm = with_both.min(ceiling).max(capacity.ratio_ppm);
+
+        Self {
+            plan,
+            peak_ppm,
+            final_ppm: with_both.saturating_sub(capacity.share_ppm(plan.released_bytes)),
+            waits_for_space: with_both > peak_ppm,
+        }
+    }
+}
+
+fn describe_plan(forecast: &MoveForecast) -> String {
+    let plan = &forecast.plan;
+    let fullness = |ratio_ppm| {
+        CapacityReport {
+            ratio_ppm,
+            ..CapacityReport::default()
+        }
+        .fullness()
+    };
+    let pause = match forecast.waits_for_space {
+        false => "",
+        true if forecast.final_ppm > forecast.peak_ppm => {
+            "; the move stops there until disks are added"
+        }
+        true => {
+            "; the move then waits for old pieces to be deleted, up to a day after their upload"
+        }
+    };
     let change = if plan.released_bytes >= plan.needed_bytes {
         "saves"
     } else {
@@ -120,6 +170,8 @@ fn describe_plan(plan: &MovePlan) -> String {
             change,
             bytes(plan.released_bytes.abs_diff(plan.needed_bytes)),
         ),
+        ("peak", fullness(forecast.peak_ppm) + pause),
+        ("afterwards", fullness(forecast.final_ppm)),
     ])
 }
 
@@ -130,9 +182,11 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
         bucket: args.objects.name,
     };
     if args.dry_run {
-        return context
-            .format
-            .print(&store.plan_move(&request).await?, describe_plan);
+        let forecast = MoveForecast::new(
+            store.plan_move(&request).await?,
+            &store.status().await?.capacity,
+        );
+        return context.format.print(&forecast, describe_plan);
     }
     let number = store.start_move(request).await?;
     context.confirm(format!(
@@ -149,7 +203,11 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
 pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCommand) -> Outcome {
     match command {
         LifecycleCommand::Set {
-            objects, id, pool, ..
+            objects,
+            id,
+            pool,
+            consent,
+            ..
         } => {
             let action = pool.map_or(Action::Expire, |pool| {
                 Action::Move(objects.destination(pool))
@@ -160,13 +218,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
                 action,
                 filter: RuleFilter::default(),
             };
-            store.set_rule(objects.name.clone(), rule.clone()).await?;
-            context.confirm(format!("set rule {} of bucket {}", rule.id, objects.name));
-            if rule.age_ms(&store.bucket(objects.name).await?.rules) > rule.objects.older_than_ms {
-                context.confirm(
-                    "note: the bucket's retention is longer, and no object expires before its retention ends",
-                );
-            }
+            set_rule(context, store, objects.name, rule, consent).await?;
         }
         LifecycleCommand::Rm { name, id } => {
             store.remove_rule(name, id.clone()).await?;
@@ -200,34 +252,30 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
     Ok(())
 }
 
-fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRule) -> String {
-    let mut parts = vec![match action {
-        Action::Move(to) => format!("move to {}", to.pool),
-        Action::Expire => "expire".into(),
-        Action::PruneMarkers => "prune delete markers".into(),
-        Action::AbortUploads => "abort uploads".into(),
-    }];
-    if let RuleVersions::Noncurrent { keep } = filter.versions {
-        parts.push("noncurrent versions".into());
-        parts.extend((keep > 0).then(|| format!("except the newest {keep}")));
+async fn set_rule(
+    context: &Context,
+    store: &Client,
+    bucket: BucketName,
+    rule: LifecycleRule,
+    consent: Consent,
+) -> Outcome {
+    let plan: Option<RulePlan> = store.plan_rule(&bucket, &rule).await?;
+    let effect = describe_effect(&rule, plan);
+    if consent.dry_run {
+        return context.format.print(&plan, |_| effect.clone());
     }
-    parts.extend(
-        filter
-            .tags
-            .iter()
-            .map(|(key, value)| format!("tag {key}={value}")),
-    );
-    parts.extend(
-        filter
-            .larger_than
-            .map(|size| format!("over {}", bytes(size))),
-    );
-    parts.extend(
-        filter
-            .smaller_than
-            .map(|size| format!("under {}", bytes(size))),
-    );
-    parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
-    parts.extend(filter.is_disabled.then(|| "disabled".into()));
-    parts.join(", ")
+
+    let removes_now = rule.destination().is_none() && plan.is_none_or(|plan| plan.objects > 0);
+    consent::at_a_terminal(
+        consent.yes || !removes_now,
+        &format!("This rule will {effect}."),
+    )
+    .await?;
+    store.set_rule(bucket.clone(), rule.clone()).await?;
+    context.confirm(format!("set rule {} of bucket {bucket}: {effect}", rule.id));
+
+    if rule.age_ms(&store.bucket(bucket).await?.rules) > rule.objects.older_than_ms {
+        context.confirm("note: the bucket's retention is longer, and no object expires before its retention ends");
+    }
+    Ok(())
 }

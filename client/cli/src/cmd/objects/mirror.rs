@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use wmall_mirror::{
-    ChainExtent, Mirror, MirrorOptions, MirrorSummary, Side, limit_to_complete_blocks,
+    ChainExtent, IfNewer, Mirror, MirrorOptions, MirrorSummary, Side, limit_to_complete_blocks,
 };
 use wmall_proto::{BucketName, PoolName, RpcError};
 
@@ -16,12 +16,22 @@ use crate::output::{bytes, printable};
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const DEFAULT_MAX_LAG: Duration = Duration::from_secs(3600);
 
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum IfNewerArg {
+    /// Keep it, and report the object as failed.
+    Fail,
+    /// Keep it. Use this to copy objects back after a metadata restore.
+    Keep,
+    /// Replace it with the source's older data or, with --delete, remove it.
+    Replace,
+}
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct MirrorArgs {
     /// BUCKET or BUCKET/PREFIX in a cluster, or s3://BUCKET/PREFIX on the service of the AWS_* variables.
     #[arg(required_unless_present = "forget")]
     source: Option<String>,
-    /// Like SOURCE. A missing bucket of a cluster is created, with the source's retention.
+    /// Like SOURCE. A missing bucket of a cluster is created, with the source's retention and versioning.
     #[arg(required_unless_present = "forget")]
     dest: Option<String>,
     /// Client configuration of the source's cluster. [default: that of --config]
@@ -51,6 +61,12 @@ pub(crate) struct MirrorArgs {
     /// Also read the existing copies, and replace those whose content is wrong.
     #[arg(long)]
     verify: bool,
+    /// Only rewrite the objects and versions that DEST lists but has lost. No name changes.
+    #[arg(long, conflicts_with_all = ["watch", "delete", "max_lag", "restore_chain", "if_newer"])]
+    repair: bool,
+    /// What to do with data in DEST that is newer than SOURCE, or that SOURCE may have forgotten.
+    #[arg(long, value_enum, default_value = "fail", value_name = "ACTION")]
+    if_newer: IfNewerArg,
     /// Count what would be copied and removed, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -102,14 +118,20 @@ fn cache_directory() -> Option<PathBuf> {
 }
 
 pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
-    if let Some(bucket) = args.forget {
+    if let Some(bucket) = args.forget.clone() {
         return forget(context, bucket).await;
     }
     let mut options = MirrorOptions::default();
     options.max_delete = args.delete.then_some(args.max_delete);
     options.verify = args.verify;
+    options.repair = args.repair;
+    options.if_newer = match args.if_newer {
+        IfNewerArg::Fail => IfNewer::Fail,
+        IfNewerArg::Keep => IfNewer::Keep,
+        IfNewerArg::Replace => IfNewer::Replace,
+    };
     options.dry_run = args.dry_run;
-    options.pool = args.pool;
+    options.pool = args.pool.clone();
     options.max_lag = args.max_lag.or(args
         .watch
         .then(|| DEFAULT_MAX_LAG.max(args.interval.saturating_mul(3))));
@@ -141,15 +163,10 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         );
     }
     if let Some(short) = &args.restore_chain {
-        return restore_chain(
-            context,
-            [mirror, open(short, "-short").await?],
-            args.dry_run,
-        )
-        .await;
+        return restore_chain(context, [mirror, open(short, "-short").await?], &args).await;
     }
     // A mistake in the arguments ends --watch too.
-    let mut shown = show(context, &mirror.pass().await?, args.dry_run);
+    let mut shown = show(context, &mirror.pass().await?, &args);
     if !args.watch {
         return shown;
     }
@@ -159,14 +176,18 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         }
         tokio::time::sleep(args.interval.max(MIN_INTERVAL)).await;
         shown = match mirror.pass().await {
-            Ok(summary) if summary.copied + summary.removed + summary.failed == 0 => Ok(()),
-            Ok(summary) => show(context, &summary, false),
+            Ok(summary)
+                if summary.copied + summary.updated + summary.removed + summary.failed == 0 =>
+            {
+                Ok(())
+            }
+            Ok(summary) => show(context, &summary, &args),
             Err(error) => Err(error.into()),
         };
     }
 }
 
-async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], is_dry_run: bool) -> Outcome {
+async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &MirrorArgs) -> Outcome {
     let ChainExtent {
         complete, highest, ..
     } = limit_to_complete_blocks(&mut mirrors).await?;
@@ -178,10 +199,10 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], is_dry_run: 
     }
     let mut summary = mirrors[0].pass().await?;
     summary += mirrors[1].pass().await?;
-    show(context, &summary, is_dry_run)
+    show(context, &summary, args)
 }
 
-fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome {
+fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
     let MirrorSummary {
         copied,
         unchanged,
@@ -191,21 +212,88 @@ fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome
         ..
     } = summary;
     let size = bytes(summary.bytes);
-    let note = if is_dry_run { "dry run: " } else { "" };
+    let note = if args.dry_run { "dry run: " } else { "" };
     let failures = summary
         .failures
         .iter()
         .map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n");
     let failures = String::from_iter(failures);
-    let rest =
+    let mut rest =
         format!("{unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed");
+    for (count, what) in [
+        (summary.updated, "updated"),
+        (summary.newer, "newer in DEST"),
+    ] {
+        if count > 0 {
+            rest += &format!(", {count} {what}");
+        }
+    }
     context.format.print(summary, |_| {
         format!("{failures}{note}{copied} copied ({size}), {rest}")
     })?;
-    match summary.failed {
-        0 => Ok(()),
-        failed => Err(Failure::check("incomplete", format!("{failed} object(s) failed"))
-            .hint("fix the causes above, and the next pass retries; `--verify` on the mirror that wrote a damaged copy repairs it")),
+    warn_of_omissions(summary);
+    if *failed == 0 {
+        return Ok(());
+    }
+
+    let hint = match summary.newer {
+0 => "fix the causes above, and the next pass retries; `--verify` on the mirror that wrote a damaged copy repairs it".into(),
+_ => format!("copy the newer data back with `{}`, or choose with the option --if-newer", copy_back(args)),
+};
+    Err(Failure::check("incomplete", format!("{failed} object(s) failed")).hint(hint))
+}
+
+/// Returns the command that mirrors in the other direction, and loses nothing.
+fn copy_back(args: &MirrorArgs) -> String {
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+    let places = args
+        .dest
+        .iter()
+        .chain(&args.source)
+        .map(|place| quoted(place));
+    let configs = [("source", &args.dest_config), ("dest", &args.source_config)]
+        .into_iter()
+        .filter_map(|(side, file)| {
+            Some(format!(
+                "--{side}-config {}",
+                quoted(&file.as_ref()?.to_string_lossy())
+            ))
+        });
+
+    format!(
+        "wmall mirror {} --if-newer keep",
+        Vec::from_iter(places.chain(configs)).join(" ")
+    )
+}
+
+fn warn_of_omissions(summary: &MirrorSummary) {
+    let omitted = summary.omitted;
+    let kinds = [
+        (
+            omitted.versions,
+            "noncurrent version(s) are not copied; that needs a cluster or a mirror as SOURCE, and versioning at feature level 8 in DEST",
+        ),
+        (
+            omitted.locks,
+            "lock(s) are not copied; DEST lacks Object Lock, or has the version in governance mode",
+        ),
+        (
+            omitted.tags,
+            "object(s) are copied without tags; allow s3:GetObjectTagging",
+        ),
+        (
+            omitted.removals,
+            "version(s) that SOURCE lacks stay current or locked in DEST",
+        ),
+    ];
+    for (count, what) in kinds.into_iter().filter(|(count, _)| *count > 0) {
+        eprintln!("warning: {count} {what}");
+    }
+
+    if summary.is_unprotected {
+        eprintln!(
+            "warning: SOURCE locks its objects, but DEST shows no default retention, so copies may be deletable"
+        );
     }
 }
 

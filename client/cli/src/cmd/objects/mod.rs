@@ -2,7 +2,7 @@
 
 pub(crate) mod buckets;
 pub(crate) mod inspect;
-mod lifecycle;
+pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod migrate;
 pub(crate) mod mirror;

@@ -189,7 +189,7 @@ impl Session {
     }
 
     async fn create(&self, context: &Context, bucket: BucketName, immutable: bool) -> Outcome {
-        if self.store.bucket(bucket.clone()).await?.rules.retention_ms > 0 {
+        if self.store.is_protected(&bucket).await? {
             return Err(Failure::usage(format!(
                 "bucket {bucket} has a retention, so its records could not be purged"
             ))

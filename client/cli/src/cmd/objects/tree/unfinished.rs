@@ -38,13 +38,7 @@ fn open_for_writing() -> HashSet<PathBuf> {
 
 impl Unfinished {
     pub(super) async fn of(job: &Job) -> Result<Self, Failure> {
-        let is_retained = job
-            .client
-            .bucket(job.remote.bucket.clone())
-            .await?
-            .rules
-            .retention_ms
-            > 0;
+        let is_retained = job.client.is_protected(&job.remote.bucket).await?;
         let default = if is_retained && job.matches.is_some() {
             RETAINED_MIN_AGE
         } else {

@@ -88,9 +88,9 @@ impl<'a> Versions<'a> {
             .is_some_and(|later| later.name == newest.name)
             && let Some(later) = self.page.pop_front()
         {
-            if newest.record.due_ms != KEPT_MS
-                || later.record.removed_ms >= newest.record.removed_ms
-            {
+            // A mirror stores the versions of a history newest first.
+            let are_kept = newest.record.due_ms == KEPT_MS && later.record.due_ms == KEPT_MS;
+            if are_kept || later.record.removed_ms >= newest.record.removed_ms {
                 newest = later;
             }
         }
@@ -104,14 +104,23 @@ pub(super) async fn restore_all(
     workers: &mut Workers,
 ) -> Result<(), Failure> {
     while let Some((name, entry)) = versions.next_newest().await? {
+        // Without a range, the metadata nodes choose the version, as they do for a single name.
+        let version = (versions.range != ALL_VERSIONS).then_some(entry.version);
         workers
-            .start(name, Some(0), |name, _| restore(job.clone(), name, entry))
+            .start(name, Some(0), |name, _| {
+                restore(job.clone(), name, entry.name, version)
+            })
             .await?;
     }
     Ok(())
 }
 
-async fn restore(job: Arc<Job>, name: String, entry: TrashEntry) -> Result<Outcome, Failure> {
+async fn restore(
+    job: Arc<Job>,
+    name: String,
+    object: ObjectName,
+    version: Option<u64>,
+) -> Result<Outcome, Failure> {
     if job.dry_run {
         return Ok(job
             .chunk_size_of(&name)
@@ -120,7 +129,7 @@ async fn restore(job: Arc<Job>, name: String, entry: TrashEntry) -> Result<Outco
     }
     match job
         .client
-        .restore(job.remote.bucket.clone(), entry.name, Some(entry.version))
+        .restore(job.remote.bucket.clone(), object, version)
         .await
     {
         Err(error) if error.code() == ErrorCode::AlreadyExists => Ok(Outcome::Unchanged),

@@ -1,0 +1,280 @@
+//! Keeps a name's versions, tags and locks on an S3 service, whatever features the service has.
+//!
+//! The current object is under its name. A *record* lists the versions, and the content of the
+//! noncurrent ones is *archived* among the mirror's own objects. A kill loses no version: content is
+//! archived and recorded before it is overwritten, and the current object counts without a record.
+
+use object_store::path::Path;
+use wmall_proto::ErrorCode;
+use wmall_proto::versions::Properties;
+
+use crate::object::{Change, Reader, Result, Version, cid_of};
+use crate::s3::{S3Bucket, damaged};
+use crate::s3_format::StoredVersion;
+
+pub(crate) struct History<'a> {
+    bucket: &'a S3Bucket,
+    name: &'a str,
+    object_path: Path,
+    /// The origin of the object under the name.
+    shown: Option<u64>,
+    /// The record on the service.
+    saved: Option<Vec<u8>>,
+    pub(crate) versions: Vec<Version>,
+}
+
+impl<'a> History<'a> {
+    pub(crate) async fn of_source(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
+        let path = bucket.object_path(name)?;
+        let mut shown = bucket.describe(&path).await?;
+
+        if let Some(version) = shown.as_mut().filter(|_| !bucket.is_mirror()) {
+            let tags = bucket.service.tags(&path).await?;
+            version.lacks_tags = tags.is_none();
+            version.properties.tags = tags.unwrap_or_default();
+        }
+        Self::load(bucket, name, shown).await
+    }
+
+    pub(crate) async fn of_destination(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
+        let shown = match bucket.describe(&bucket.object_path(name)?).await {
+            Err(why) if why.code() == ErrorCode::Corrupt => None,
+            shown => shown?,
+        };
+        Self::load(bucket, name, shown).await
+    }
+
+    async fn load(bucket: &'a S3Bucket, name: &'a str, mut shown: Option<Version>) -> Result<Self> {
+        let mut this = Self {
+            bucket,
+            name,
+            object_path: bucket.object_path(name)?,
+            shown: shown.as_ref().map(|version| version.origin),
+            saved: None,
+            versions: Vec::new(),
+        };
+        let record = bucket.record_path(name)?;
+        if bucket.is_mirror() {
+            this.saved = bucket.read_own(&record).await?.map(Vec::from);
+        }
+
+        let invalid = || damaged(&format!("{record}, which must be deleted first,"));
+        let entries: Vec<StoredVersion> =
+            serde_json::from_slice(this.saved.as_deref().unwrap_or(b"[]"))
+                .map_err(|_| invalid())?;
+        for entry in entries {
+            let mut version = entry.decode().ok_or_else(invalid)?;
+            let twin = shown.take_if(|shown| shown.origin == version.origin);
+            match (&version.object, twin) {
+                (None, _) => {}
+                (Some(object), _) if entry.archived => {
+                    version.object = Some(object.at(&bucket.archive_path(name, version.origin)?))
+                }
+                (Some(_), Some(twin)) => version.object = twin.object,
+                // The object was replaced, or the service has expired it.
+                (Some(_), None) => continue,
+            }
+            this.versions.push(version);
+        }
+
+        shown.into_iter().for_each(|version| this.insert(version));
+        if let Some(latest) = this.versions.first_mut() {
+            latest.is_misplaced = this.shown != latest.object.as_ref().map(|_| latest.origin);
+        }
+        Ok(this)
+    }
+
+    fn insert(&mut self, version: Version) {
+        self.versions.retain(|other| other.origin != version.origin);
+        let position = self
+            .versions
+            .partition_point(|other| other.origin > version.origin);
+        self.versions.insert(position, version);
+    }
+
+    fn is_archived(&self, version: &Version) -> bool {
+        version
+            .object
+            .as_ref()
+            .is_some_and(|object| object.s3_path.as_ref() != Some(&self.object_path))
+    }
+
+    /// Makes the changes. After an error, the earlier ones stay.
+    pub(crate) async fn apply(
+        mut self,
+        changes: &[Change],
+        keeps_history: bool,
+        source: &dyn Reader,
+    ) -> Result<()> {
+        let mut result = Ok(());
+        for change in changes {
+            result = Box::pin(self.change(change, keeps_history, source)).await;
+            if result.is_err() {
+                break;
+            }
+        }
+
+        if result.is_ok() {
+            result = Box::pin(self.show_latest()).await;
+        }
+        result.and(self.save().await)
+    }
+
+    async fn change(
+        &mut self,
+        change: &Change,
+        keeps_history: bool,
+        source: &dyn Reader,
+    ) -> Result<()> {
+        match change {
+            Change::Add(original, _) => self.add(original.clone(), keeps_history, source).await?,
+            Change::Relabel(copy, properties) => {
+                for version in self
+                    .versions
+                    .iter_mut()
+                    .filter(|version| version.origin == copy.origin)
+                {
+                    version.properties = properties.clone();
+                }
+            }
+            Change::Remove(copy) if keeps_history => self.insert(Version {
+                origin: copy.origin + 1,
+                ..Version::default()
+            }),
+            Change::Remove(copy) | Change::Delete(copy) => {
+                if keeps_history && copy.object.is_some() {
+                    self.bucket
+                        .remove(&self.bucket.archive_path(self.name, copy.origin)?)
+                        .await?;
+                }
+                self.versions
+                    .retain(|version| version.origin != copy.origin);
+            }
+        }
+        Ok(())
+    }
+
+    async fn add(
+        &mut self,
+        mut version: Version,
+        keeps_history: bool,
+        source: &dyn Reader,
+    ) -> Result<()> {
+        let origin = version.origin;
+        if let Some(object) = version.object.take() {
+            let is_latest =
+                !keeps_history || self.versions.iter().all(|other| other.origin <= origin);
+            let path = if is_latest {
+                self.object_path.clone()
+            } else {
+                self.bucket.archive_path(self.name, origin)?
+            };
+            if is_latest && keeps_history {
+                self.archive_shown().await?;
+            }
+
+            self.bucket
+                .write(&path, origin, &object, source.open(&object).await?)
+                .await?;
+            version.object = Some(object.at(&path));
+            if is_latest {
+                self.shown = Some(origin);
+            }
+        }
+
+        if !keeps_history {
+            self.versions.clear();
+        }
+        self.insert(version);
+        Ok(())
+    }
+
+    /// Archives the object under the name if the history still needs it there.
+    async fn archive_shown(&mut self) -> Result<()> {
+        let shown = self
+            .versions
+            .iter()
+            .find(|version| Some(version.origin) == self.shown && !self.is_archived(version));
+        let Some((version, object)) =
+            shown.and_then(|version| Some((version.clone(), version.object.clone()?)))
+        else {
+            return Ok(());
+        };
+
+        let path = self.bucket.archive_path(self.name, version.origin)?;
+        match self
+            .bucket
+            .write(&path, version.origin, &object, self.bucket.read(&object))
+            .await
+        {
+            Ok(()) => self.insert(Version {
+                object: Some(object.at(&path)),
+                ..version
+            }),
+            // The copy has rotted. The next pass takes that version from the source.
+            Err(why)
+                if why.code() == ErrorCode::Corrupt
+                    && Some(cid_of(self.bucket.read(&object), object.chunk_size).await?)
+                        != object.cid =>
+            {
+                self.bucket.invalidate(&self.object_path).await?;
+                return Err(why);
+            }
+            Err(why) => return Err(why),
+        }
+        self.save().await
+    }
+
+    /// Puts the latest version under the name, or removes the name after a delete marker.
+    async fn show_latest(&mut self) -> Result<()> {
+        let latest = self
+            .versions
+            .first()
+            .and_then(|version| Some((version.origin, version.object.clone()?)));
+        if latest.as_ref().map(|(origin, _)| *origin) == self.shown {
+            return Ok(());
+        }
+
+        self.archive_shown().await?;
+        match latest {
+            Some((origin, object)) => {
+                self.bucket
+                    .write(
+                        &self.object_path,
+                        origin,
+                        &object,
+                        self.bucket.read(&object),
+                    )
+                    .await
+            }
+            None => self.bucket.remove(&self.object_path).await,
+        }
+    }
+
+    async fn save(&mut self) -> Result<()> {
+        let path = self.bucket.record_path(self.name)?;
+        let is_plain = |version: &Version| {
+            version.object.is_some()
+                && !self.is_archived(version)
+                && version.properties == Properties::default()
+        };
+        if self.saved.is_none() && self.versions.iter().all(is_plain) {
+            return Ok(());
+        }
+        if self.versions.is_empty() {
+            return self.bucket.remove(&path).await;
+        }
+
+        let entries = Vec::from_iter(
+            self.versions
+                .iter()
+                .map(|version| StoredVersion::new(version, self.is_archived(version))),
+        );
+        let record = serde_json::to_vec(&entries).map_err(wmall_proto::RpcError::internal)?;
+        if self.saved.as_ref() != Some(&record) {
+            self.bucket.write_own(&path, record.clone()).await?;
+            self.saved = Some(record);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,133 @@
+//! Times a request out when it makes no progress, however long a slow link makes it.
+
+use std::pin::{Pin, pin};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::TryStreamExt;
+use hyper::body::Body;
+use object_store::PutPayload;
+use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody};
+use tokio::time::{Instant, timeout};
+
+/// The unit in which the progress of an upload shows.
+const PIECE_BYTES: usize = 16 << 10;
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
+
+fn stalled(limit: Duration) -> HttpError {
+    HttpError::new(
+        HttpErrorKind::Timeout,
+        std::io::Error::other(format!("no progress for {limit:?}")),
+    )
+}
+
+/// Copies a body into pieces that do not share their allocations.
+async fn into_pieces(mut body: HttpRequestBody) -> Result<PutPayload, HttpError> {
+    let mut pieces = Vec::new();
+    while let Some(frame) =
+        std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
+    {
+        let data = frame?.into_data().unwrap_or_default();
+        pieces.extend(data.chunks(PIECE_BYTES).map(Bytes::copy_from_slice));
+    }
+    Ok(PutPayload::from_iter(pieces))
+}
+
+/// Sends a request, and returns the whole response.
+pub(crate) async fn execute(
+    client: &HttpClient,
+    mut request: HttpRequest,
+    limit: Duration,
+) -> Result<hyper::Response<Bytes>, HttpError> {
+    let mut pieces = PutPayload::new();
+    if request.body().content_length() > PIECE_BYTES
+        && request.headers().contains_key("content-length")
+    {
+        pieces = into_pieces(request.body().clone()).await?;
+        *request.body_mut() = pieces.clone().into();
+    }
+
+    let mut responding = pin!(client.execute(request));
+    let mut position = None;
+    let mut moved_at = Instant::now();
+    let (head, body) = loop {
+        if let Ok(response) = timeout(limit / 20, &mut responding).await {
+            break response?.into_parts();
+        }
+
+        // The library has no callback, but the connection holds a reference to the piece that it sends.
+        let sending = pieces.iter().position(|piece| !piece.is_unique());
+        if std::mem::replace(&mut position, sending) != sending {
+            moved_at = Instant::now();
+        } else if moved_at.elapsed() >= limit {
+            return Err(stalled(limit));
+        }
+    };
+
+    let mut frames = body.bytes_stream();
+    let mut whole = Vec::new();
+    while let Some(frame) = timeout(limit, frames.try_next())
+        .await
+        .map_err(|_| stalled(limit))??
+    {
+        whole.extend_from_slice(&frame);
+        if whole.len() > MAX_RESPONSE_BYTES {
+            return Err(HttpError::new(
+                HttpErrorKind::Decode,
+                std::io::Error::other("the response is too long"),
+            ));
+        }
+    }
+    Ok(hyper::Response::from_parts(head, whole.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ClientOptions;
+    use object_store::client::{HttpConnector, ReqwestConnector};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+    const LIMIT: Duration = Duration::from_secs(3);
+
+    /// Uploads 64 MiB to a server that takes twice the limit to read them, or stops after `most`.
+    async fn upload(most: usize) -> Result<(), HttpErrorKind> {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(256 << 10).unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = socket.listen(1).unwrap();
+        let serving = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            for _ in 0..most {
+                stream.read_exact(&mut vec![0; MIB]).await.unwrap();
+                tokio::time::sleep(LIMIT / 32).await;
+            }
+            if most == 64 {
+                stream
+                    .write_all(b"HTTP/1.1 204 No Content\r\n\r\n")
+                    .await
+                    .unwrap();
+            }
+            stream
+        };
+
+        let options = ClientOptions::new()
+            .with_allow_http(true)
+            .with_timeout_disabled();
+        let client = ReqwestConnector::default().connect(&options).unwrap();
+        let request = hyper::Request::put(format!("http://{}/", listener.local_addr().unwrap()))
+            .header("content-length", 64 * MIB)
+            .body(vec![0; 64 * MIB].into())
+            .unwrap();
+        let (result, _stream) = tokio::join!(execute(&client, request, LIMIT), serving);
+        result.map(drop).map_err(|error| error.kind())
+    }
+
+    #[tokio::test]
+    async fn slow_upload_finishes_and_stalled_upload_times_out() {
+        assert_eq!(upload(64).await, Ok(()));
+        assert_eq!(upload(1).await, Err(HttpErrorKind::Timeout));
+    }
+}

@@ -1,0 +1,117 @@
+//! Admits moves between pools by the disk use that they will cause, so that users can still write.
+//!
+//! A move takes its space at once, but its old pieces may stay on disk for as long as
+//! `upload_grace`. So only the disks' reports show what has been freed.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Mutex;
+use wmall_proto::capacity::CapacityReport;
+use wmall_proto::lifecycle::MovePlan;
+use wmall_state::State;
+
+use super::liveness::Liveness;
+use super::space::Space;
+
+/// Written bytes are in the disks' reports after this long.
+const REPORT_DELAY: Duration = Duration::from_secs(3);
+const MEASURE_EVERY: Duration = Duration::from_millis(250);
+
+struct Measurement {
+    at: Instant,
+    capacity: CapacityReport,
+    /// Disk space of the chunks that await deletion.
+    released_bytes: u64,
+}
+
+impl Measurement {
+    fn take(state: &State, liveness: &Liveness) -> Self {
+        let at = Instant::now();
+        let (_, counters) = state.counters();
+        let space = Space::now(&state.topology(), &counters, liveness, at);
+
+        let released = space
+            .pools
+            .iter()
+            .map(|pool| pool.scheme.stored_bytes(counters.condemned.bytes));
+        Self {
+            at,
+            capacity: space.report(),
+            released_bytes: released.max().unwrap_or(0),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Headroom {
+    measured: Mutex<Option<Measurement>>,
+    /// Space of the moves that the disks may not have reported yet.
+    reserved_bytes: Arc<AtomicU64>,
+}
+
+/// The space of one move. It counts until [`REPORT_DELAY`] after it is dropped.
+pub(super) struct Reservation {
+    all: Arc<AtomicU64>,
+    bytes: u64,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let all = self.all.clone();
+        let bytes = self.bytes;
+        wmall_tasks::spawn(async move {
+            tokio::time::sleep(REPORT_DELAY).await;
+            all.fetch_sub(bytes, Relaxed);
+        });
+    }
+}
+
+impl Headroom {
+    /// Reserves the space of a move. Waits while only other moves are in its way, each of which ends
+    /// or fails. The error is a message for the operator.
+    pub(super) async fn reserve(
+        &self,
+        state: &State,
+        liveness: &Liveness,
+        plan: &MovePlan,
+    ) -> Result<Reservation, String> {
+        // A new leader has no reports yet.
+        let led_for = liveness.led_for(Instant::now()).unwrap_or_default();
+        if led_for < REPORT_DELAY {
+            tokio::time::sleep(REPORT_DELAY - led_for).await;
+        }
+
+        let bytes = plan.needed_bytes;
+        loop {
+            let mut measured = self.measured.lock().await;
+            measured.take_if(|last| last.at.elapsed() >= MEASURE_EVERY);
+            let Measurement {
+                capacity,
+                released_bytes,
+                ..
+            } = measured.get_or_insert_with(|| Measurement::take(state, liveness));
+            let ceiling = capacity.move_ceiling_ppm(plan.released_bytes > bytes, *released_bytes);
+
+            if bytes == 0
+                || capacity.ratio_with(self.reserved_bytes.load(Relaxed) + bytes) <= ceiling
+            {
+                self.reserved_bytes.fetch_add(bytes, Relaxed);
+                return Ok(Reservation {
+                    all: self.reserved_bytes.clone(),
+                    bytes,
+                });
+            }
+            if capacity.ratio_with(bytes) > ceiling {
+                return Err(format!(
+                    "the cluster is {}, so moves wait until old pieces are deleted or disks are added",
+                    capacity.fullness()
+                ));
+            }
+
+            drop(measured);
+            tokio::time::sleep(MEASURE_EVERY).await;
+        }
+    }
+}

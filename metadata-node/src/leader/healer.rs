@@ -1,0 +1,85 @@
+//! Rewrites a file that is lost in one pool from its copy in another, while this member leads.
+//!
+//! Data nodes backfill only within a pool. A second copy exists if another bucket has the same
+//! content, or if a user has uploaded a moved object again.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use wmall_client_store::{Client, ClientError, Source};
+use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::lifecycle::Cursor;
+use wmall_proto::release::WHOLE_COPIES;
+use wmall_proto::{FileId, RpcError};
+
+use super::reencode::Reencoder;
+use crate::types::Raft;
+
+/// The pause after a pass is its own duration, and at least this.
+const MIN_PAUSE: Duration = Duration::from_secs(5);
+
+/// Runs until aborted.
+pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
+    loop {
+        let started = Instant::now();
+        if crate::raft::is_leader(&raft)
+            && reencoder.state.feature_level() >= WHOLE_COPIES
+            && let Err(error) = pass(&reencoder).await
+        {
+            tracing::warn!(%error, "cannot search other pools for lost files; retrying");
+        }
+        tokio::time::sleep(started.elapsed().max(MIN_PAUSE)).await;
+    }
+}
+
+async fn pass(reencoder: &Reencoder) -> Result<(), ClientError> {
+    let state = reencoder.state.clone();
+    let topology = state.topology();
+    if topology.pools.len() < 2 {
+        return Ok(());
+    }
+
+    let silent = reencoder.liveness.silent(&topology, Instant::now());
+    let grades = wmall_tasks::blocking(move || state.grades(&silent))
+        .await
+        .map_err(RpcError::internal)?;
+    let mut next = (grades.map_err(RpcError::internal)?.lost > 0).then(Cursor::default);
+
+    while let Some(cursor) = next {
+        let state = reencoder.state.clone();
+        let page = wmall_tasks::blocking(move || state.files_in_several_pools(&cursor))
+            .await
+            .map_err(RpcError::internal)?;
+        let (files, after) = page.map_err(RpcError::internal)?;
+        next = after;
+
+        for file in files {
+            if let Err(error) = Box::pin(heal(&reencoder.client().await?, file)).await {
+                tracing::warn!(%file, %error, "cannot repair a file from another pool; retrying");
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn heal(client: &Client, file: FileId) -> Result<(), ClientError> {
+    let (damaged, intact) = client.pools_by_damage(file).await?;
+    if intact.is_empty() {
+        return Ok(());
+    }
+
+    for pool in damaged {
+        let mut download = client.get(&Source::File(file), None).await?;
+        let chunk_size = download.manifest().chunk_size();
+        let mut writer = client.repair_writer(file, chunk_size, pool, None).await?;
+        while let Some(bytes) = download.next().await? {
+            writer.write(&bytes).await?;
+        }
+
+        writer
+            .finish(Purpose::Repair, Attributes::default())
+            .await?;
+        tracing::info!(%file, "repaired a lost file from another pool");
+    }
+    Ok(())
+}

@@ -1,0 +1,205 @@
+//! Stores a mirror's copies of versions and delete markers, each at the position of its origin.
+//!
+//! A copy is dated like any write, so a writer cannot shorten a retention with an early origin.
+
+use wmall_proto::attributes::Attributes;
+use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::versions::{KEPT_MS, VersionId, VersionOutcome};
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
+
+use super::buckets::check_quota;
+use super::names::Fate;
+use crate::command::FileCommit;
+use crate::context::{Context, Refusal, exists};
+use crate::history::{HistoryEntry, check_retention, highest_origin};
+use crate::keys;
+
+impl Context<'_> {
+    /// Returns the lowest origin with which a copy becomes a name's latest version.
+    fn least_latest_origin(&self, bucket: &BucketName, name: &ObjectName) -> Result<u64, Refusal> {
+        let key = keys::object(bucket, name);
+        let latest = match self.txn.get::<ObjectRecord>(&key)? {
+            Some(current) => {
+                self.txn
+                    .number_on_top(bucket, name, self.txn.origin(&key, &current)?)?
+            }
+            None => self
+                .txn
+                .history(bucket, name, 1)?
+                .pop()
+                .map_or(0, |entry| entry.number),
+        };
+        Ok(latest + 1)
+    }
+
+    /// Checks that an origin is unused, and returns whether its copy replaces the current object.
+    /// A deleted version with the same `file` may come back.
+    pub(super) fn check_origin(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        origin: u64,
+        file: Option<FileId>,
+    ) -> Result<bool, Refusal> {
+        if !(1..=highest_origin(self.date_ms())).contains(&origin) {
+            let error = RpcError::new(
+                ErrorCode::OutOfBounds,
+                "the original is dated in the future",
+            );
+            return Err(error.hint("check the clocks on both sides").into());
+        }
+        if !self.txn.versioning(bucket)?.is_enabled() {
+            return Ok(true);
+        }
+
+        let least = self.least_latest_origin(bucket, name)?;
+        if least > highest_origin(self.date_ms()) {
+            let reason = format!(
+                "the version ids of {bucket}/{name} do not follow the clock, so a copy has no place among them"
+            );
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
+                .hint("copy it under another prefix")
+                .into());
+        }
+
+        let deleted = self
+            .txn
+            .get::<TrashRecord>(&keys::trash(bucket, name, origin))?;
+        if origin + 1 == least
+            || self
+                .txn
+                .history_entry(bucket, name, VersionId::Number(origin))?
+                .is_some()
+            || deleted.is_some_and(|deleted| Some(deleted.object.file) != file)
+        {
+            return Err(exists(format!("version {origin} of {bucket}/{name}")).into());
+        }
+        Ok(origin >= least)
+    }
+
+    /// Checks the quotas for one more entry of a history, with `bytes` that are not charged yet.
+    pub(super) fn check_history_quota(
+        &self,
+        bucket: &BucketName,
+        bytes: u64,
+    ) -> Result<(), Refusal> {
+        let record = self.bucket(bucket)?;
+        let entries = record.objects + record.trash + self.txn.bucket_history(bucket)?.markers;
+        check_quota(bucket, "objects", entries + 1, record.rules.max_objects)?;
+
+        let max_bytes = record.rules.max_bytes.filter(|_| bytes > 0);
+        Ok(check_quota(
+            bucket,
+            "bytes",
+            record.all_bytes().saturating_add(bytes),
+            max_bytes,
+        )?)
+    }
+
+    /// Stores a copy that [`Self::check_origin`] has accepted.
+    pub(super) fn store_copy(
+        &mut self,
+        place: &(BucketName, ObjectName),
+        file: &FileCommit,
+        origin: u64,
+        attributes: Option<Attributes>,
+        shared: u64,
+    ) -> Result<(), Refusal> {
+        let (bucket, name) = place;
+        let key = if self.txn.versioning(bucket)?.is_enabled() {
+            self.insert_version(bucket, name, file, origin)?
+        } else {
+            let key = keys::object(bucket, name);
+            self.point(place, file.id, file.size, shared)?;
+            self.txn.put(keys::origin(&key), &origin);
+            key
+        };
+
+        if let Some(attributes) = attributes {
+            self.txn.put(keys::attributes(&key), &attributes);
+        }
+        Ok(())
+    }
+
+    /// Returns the key of the new version.
+    fn insert_version(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        file: &FileCommit,
+        origin: u64,
+    ) -> Result<Vec<u8>, Refusal> {
+        let is_latest = origin >= self.least_latest_origin(bucket, name)?;
+        if is_latest {
+            self.make_noncurrent(bucket, name)?;
+        }
+
+        // The new reference comes first, so that dropping a deleted twin does not release the file.
+        self.change_references(&file.id, 1)?;
+        self.drop_version(bucket, name, origin)?;
+
+        let id = VersionId::Number(origin);
+        let object = ObjectRecord {
+            file: file.id,
+            size: file.size,
+            modified_ms: self.date_ms(),
+        };
+        let kept = TrashRecord {
+            object,
+            removed_ms: self.date_ms(),
+            due_ms: KEPT_MS,
+        };
+        let mut record = self.bucket(bucket)?;
+        let key = self.add_version(&mut record, name, id, &kept, Fate::Kept)?;
+        self.txn.put(keys::bucket(bucket), &record);
+        self.label_version(bucket, &key, id)?;
+
+        if !is_latest {
+            return Ok(key);
+        }
+        self.promote_newest(bucket, name)?;
+        Ok(keys::object(bucket, name))
+    }
+
+    fn make_noncurrent(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
+        match self.txn.get(&keys::object(bucket, name))? {
+            Some(current) => self.unlink(bucket, name, current, Fate::Kept),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn copy_marker(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        origin: u64,
+    ) -> Result<VersionOutcome, Refusal> {
+        let record = self.bucket(bucket)?;
+        if !self.txn.versioning(bucket)?.is_enabled() {
+            let reason = format!("bucket {bucket} does not have versioning enabled");
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
+        }
+        let is_latest = self.check_origin(bucket, name, origin, None)?;
+
+        match self.txn.get::<ObjectRecord>(&keys::object(bucket, name))? {
+            Some(current) if is_latest => {
+                check_retention(&record, name, &current, self.now_ms)?;
+                self.make_noncurrent(bucket, name)?;
+            }
+            _ => self.check_history_quota(bucket, 0)?,
+        }
+
+        let id = VersionId::Number(origin);
+        let entry = HistoryEntry {
+            number: origin,
+            id,
+            marker_ms: Some(self.date_ms()),
+        };
+        self.list_entry(bucket, name, entry, true)?;
+        Ok(VersionOutcome {
+            id: Some(id),
+            is_marker: true,
+            expiry: None,
+        })
+    }
+}

@@ -1,0 +1,145 @@
+//! Restores removed objects. With versioning, that has the effect of deleting the delete markers.
+
+use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::release::MARKER_UNDO;
+use wmall_proto::rpc::{Condition, Response};
+use wmall_proto::versions::VersionId;
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+
+use crate::context::{Context, Outcome, Refusal};
+use crate::keys;
+
+/// Maximum number of a name's versions and markers that one command looks at.
+const MAX_SCANNED: usize = 1000;
+
+impl Context<'_> {
+    /// Makes a removed version the current object. An older version of the history is copied.
+    pub(super) fn restore_name(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        version: Option<u64>,
+    ) -> Outcome {
+        self.bucket(bucket)?;
+        let current = keys::object(bucket, name);
+        if self.txn.get::<ObjectRecord>(&current)?.is_some() {
+            let reason = format!("object {bucket}/{name} already exists; remove it first");
+            return Err(RpcError::new(ErrorCode::AlreadyExists, reason).into());
+        }
+
+        let missing = || {
+            RpcError::not_found(format!("removed object {bucket}/{name}"))
+                .hint("`wmall ls --removed` lists the objects that can be restored")
+        };
+        let version = match version {
+            Some(version) => version,
+            None => self.newest_version(bucket, name)?.ok_or_else(missing)?,
+        };
+        let key = keys::trash(bucket, name, version);
+        let object = self
+            .txn
+            .get::<TrashRecord>(&key)?
+            .ok_or_else(missing)?
+            .object;
+        if self.has_level(MARKER_UNDO) && self.uncover(bucket, name, version)? {
+            return Ok(Response::Done);
+        }
+
+        let place = (bucket.clone(), name.clone());
+        let is_kept = self
+            .txn
+            .history_entry(bucket, name, VersionId::Number(version))?
+            .is_some();
+        if self.has_level(MARKER_UNDO) && !is_kept {
+            // The bucket holds these bytes already, even if its quota has been lowered.
+            self.check_replaced_entry(bucket, name)?;
+        } else {
+            let counted = if is_kept {
+                (0, 0)
+            } else {
+                (1, object.size - self.shared_bytes(&key)?)
+            };
+            self.check_set_name(
+                &place,
+                Condition::Absent,
+                (&object.file, object.size),
+                counted,
+            )?;
+        }
+
+        // Add the new reference before dropping the old one, so that the file is not released in between.
+        self.point(&place, object.file, object.size, 0)?;
+        self.copy_attributes(&key, &current)?;
+        if !is_kept {
+            self.drop_version(bucket, name, version)?;
+        }
+        Ok(Response::Done)
+    }
+
+    /// Makes a version current if only delete markers follow it. Returns whether that was so.
+    fn uncover(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        version: u64,
+    ) -> Result<bool, Refusal> {
+        let history = self.txn.history(bucket, name, MAX_SCANNED)?;
+        let markers = history
+            .iter()
+            .take_while(|entry| entry.marker_ms.is_some())
+            .count();
+        if history
+            .get(markers)
+            .is_none_or(|entry| entry.number != version)
+        {
+            return Ok(false);
+        }
+
+        for marker in &history[..markers] {
+            self.release_entry(bucket, name, *marker)?;
+        }
+        self.promote_newest(bucket, name)?;
+        Ok(true)
+    }
+
+    fn newest_version(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<Option<u64>, Refusal> {
+        let mut prefix = keys::trash(bucket, name, 0);
+        prefix.truncate(prefix.len() - 8);
+        let number_of = |key: &[u8]| keys::parse_trash(key).map(|(.., number)| number);
+
+        let history = self.txn.history(bucket, name, MAX_SCANNED)?;
+        let Some(kept) = history.iter().find(|entry| entry.marker_ms.is_none()) else {
+            return Ok(self
+                .txn
+                .last_under(&prefix)?
+                .and_then(|key| number_of(&key)));
+        };
+
+        // While versioning is suspended, a removal takes the version `null` out of the history.
+        // A version that was deleted by its id comes back only on request.
+        let before_kept = keys::trash(bucket, name, kept.number - 1);
+        let mut newest = None;
+        for key in self
+            .txn
+            .first_after(&prefix, Some(&before_kept), MAX_SCANNED)?
+        {
+            let number = number_of(&key);
+            let is_hidden_null =
+                history[0].id == VersionId::Null && self.txn.labels(&key)?.id == VersionId::Null;
+            if number != Some(kept.number) && !is_hidden_null && self.has_level(MARKER_UNDO) {
+                continue;
+            }
+
+            let removed_ms = self
+                .txn
+                .get::<TrashRecord>(&key)?
+                .map(|record| record.removed_ms);
+            newest = newest.max(removed_ms.zip(number));
+        }
+        Ok(newest.map(|(_, number)| number))
+    }
+}

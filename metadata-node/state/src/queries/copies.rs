@@ -1,0 +1,131 @@
+//! Queries for mirrors, and for the repair of files that have a copy in another pool.
+
+use wmall_kv::StoreError;
+use wmall_proto::copies::{MirrorCoverage, VersionContent, VersionRecord};
+use wmall_proto::lifecycle::Cursor;
+use wmall_proto::rpc::QueryReply;
+use wmall_proto::versions::{Properties, VersionEntry, VersionListing, VersionRef};
+use wmall_proto::{BucketName, FileId, RpcError, Topology, codec};
+
+use super::{MAX_LISTING, QueryError};
+use crate::derived::Counters;
+use crate::history::{Located, highest_origin};
+use crate::lists::StoredFile;
+use crate::txn::{Txn, decode};
+use crate::{State, keys};
+
+/// A page of records ends after this many bytes.
+const PAGE_BYTES: usize = 512 << 10;
+
+/// Replaces a version number that is not a time. Its last digits still tell apart the versions of one millisecond.
+fn plausible(number: u64, written_ms: u64) -> u64 {
+    if number > highest_origin(written_ms) {
+        written_ms * 1000 + number % 1000
+    } else {
+        number
+    }
+}
+
+impl State {
+    pub(super) fn version_records(
+        &self,
+        topology: &Topology,
+        listing: &VersionListing,
+    ) -> Result<QueryReply, QueryError> {
+        let QueryReply::Versions(entries, more) = self.versions(topology, listing)? else {
+            return Err(RpcError::internal("a listing has another reply").into());
+        };
+
+        let txn = Txn::new(&*self.store);
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        for entry in entries {
+            if bytes >= PAGE_BYTES {
+                return Ok(QueryReply::VersionRecords(records, true));
+            }
+            let record = self.version_record(&txn, &listing.bucket, entry)?;
+            bytes += codec::encode(&record).len();
+            records.extend(record);
+        }
+        Ok(QueryReply::VersionRecords(records, more))
+    }
+
+    fn version_record(
+        &self,
+        txn: &Txn<'_>,
+        bucket: &BucketName,
+        entry: VersionEntry,
+    ) -> Result<Option<VersionRecord>, QueryError> {
+        let VersionEntry {
+            name, version: id, ..
+        } = entry;
+        let wanted = VersionRef {
+            version: Some(id),
+            ..VersionRef::latest(bucket, &name)
+        };
+
+        Ok(match txn.locate(&wanted)? {
+            None => None,
+            Some(Located::Marker(marker)) => Some(VersionRecord {
+                name,
+                id,
+                origin: plausible(marker.number, marker.marker_ms.unwrap_or(0)),
+                content: None,
+                properties: Properties::default(),
+            }),
+            Some(Located::Version(version)) => Some(VersionRecord {
+                name,
+                id,
+                origin: plausible(
+                    txn.origin(&version.key, &version.record)?,
+                    version.record.modified_ms,
+                ),
+                content: Some(VersionContent {
+                    chunk_size: self.stored_file(&version.record.file)?.record.chunk_size,
+                    attributes: txn.get(&keys::attributes(&version.key))?,
+                    object: version.record,
+                }),
+                properties: Properties {
+                    tags: version.labels.tags,
+                    lock: version.labels.lock,
+                    parts: txn.get(&keys::layout(&version.key))?.unwrap_or_default(),
+                },
+            }),
+        })
+    }
+
+    pub(super) fn mirror_coverage(
+        &self,
+        counters: &Counters,
+        bucket: &BucketName,
+    ) -> Result<QueryReply, QueryError> {
+        // The versions of replica sets start from the time of the last restore.
+        let restored_ms = counters.rows_from >> 16;
+        Ok(QueryReply::MirrorCoverage(MirrorCoverage {
+            continuous_since_ms: self.bucket(bucket)?.created_ms.max(restored_ms),
+            passes: Txn::new(&*self.store).mirror_passes(bucket)?,
+        }))
+    }
+
+    /// Returns those of the next files that several pools store, and where to continue.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn files_in_several_pools(
+        &self,
+        cursor: &Cursor,
+    ) -> Result<(Vec<FileId>, Option<Cursor>), StoreError> {
+        let after = Some(&cursor.0[..]).filter(|after| !after.is_empty());
+        let (mut pairs, more) = self.page(keys::FILES, after, MAX_LISTING)?;
+
+        let mut files = Vec::new();
+        for (key, value) in &pairs {
+            if decode::<StoredFile>(value)?.record.pools.len() > 1 {
+                files.extend(key.last_chunk().copied().map(FileId));
+            }
+        }
+        Ok((
+            files,
+            pairs.pop().filter(|_| more).map(|(key, _)| Cursor(key)),
+        ))
+    }
+}

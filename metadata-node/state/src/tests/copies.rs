@@ -1,0 +1,220 @@
+//! Tests the rules of feature level 8: copies of versions, undeletes, dates and guarded expiry.
+
+use proptest::prelude::*;
+use wmall_proto::attributes::Purpose;
+use wmall_proto::health::MirrorReport;
+use wmall_proto::lifecycle::Action;
+use wmall_proto::pool::BucketChange;
+use wmall_proto::rpc::UpkeepCommand;
+use wmall_proto::versions::{VersionChange, VersionId, Versioning};
+
+use super::garbage::{named, remove, restore};
+use super::versions::{DELETE, change, rule, versioning};
+use super::*;
+
+fn store(content: u64, purpose: Purpose) -> Command {
+    let Command::CommitFile { file, chunks } = named(&[content], "x", Condition::None) else {
+        panic!()
+    };
+    Command::Store {
+        file,
+        chunks,
+        annotation: (purpose, Default::default()),
+    }
+}
+
+/// Every third origin is that of a delete marker.
+fn copy(origin: u64) -> Command {
+    match origin % 3 {
+        0 => change("x", None, VersionChange::CopyMarker(origin)),
+        content => store(
+            content,
+            Purpose::Copy {
+                origin,
+                has_attributes: false,
+            },
+        ),
+    }
+}
+
+impl Machine {
+    fn ids(&mut self) -> Vec<VersionId> {
+        self.walk("", 3, |_, _| {})
+            .iter()
+            .map(|entry| entry.version)
+            .collect()
+    }
+
+    fn retain(&mut self, ms: u64) {
+        let change = BucketChange {
+            retention_ms: Some(ms),
+            ..Default::default()
+        };
+        self.run(Command::ChangeBucket { name: b(), change })
+            .unwrap();
+    }
+}
+
+proptest! {
+    #[test]
+    fn copies_sort_by_origin(steps in prop::collection::vec((1..9u64, any::<bool>()), 1..30)) {
+        let mut m = Machine::upgraded();
+        m.run(versioning(Versioning::Enabled)).unwrap();
+
+        let mut origins = std::collections::BTreeSet::new();
+        for (origin, adds) in steps {
+            if adds {
+                assert_eq!(m.run(copy(origin)).is_ok(), origins.insert(origin));
+            } else if origins.remove(&origin) {
+                m.run(change("x", Some(VersionId::Number(origin)), DELETE)).unwrap();
+            }
+            assert_eq!(m.ids(), Vec::from_iter(origins.iter().rev().copied().map(VersionId::Number)));
+        }
+        m.recount();
+    }
+}
+
+#[test]
+fn copy_cannot_bypass_retention() {
+    let mut m = Machine::upgraded();
+    m.run(versioning(Versioning::Enabled)).unwrap();
+    m.retain(1000);
+    m.wait(5000);
+    m.run(copy(2)).unwrap();
+
+    for command in [copy(3), copy(4), remove("x", true)] {
+        assert_eq!(code(m.run(command)), Err(ErrorCode::Locked));
+    }
+}
+
+#[test]
+fn repair_adds_no_file_and_no_name() {
+    let mut m = Machine::upgraded();
+    assert_eq!(
+        code(m.run(store(1, Purpose::Repair))),
+        Err(ErrorCode::NotFound)
+    );
+
+    m.put_version("other", 1);
+    m.run(store(1, Purpose::Repair)).unwrap();
+    m.run(remove("other", true)).unwrap();
+    assert_eq!(m.state.counters().1.files, 0);
+}
+
+#[test]
+fn undelete_skips_a_version_deleted_by_id() {
+    let mut m = Machine::upgraded();
+    m.run(versioning(Versioning::Enabled)).unwrap();
+    let [first, second] = [1, 2].map(|content| m.put_version("x", content));
+    m.run(remove("x", false)).unwrap();
+    m.run(change("x", Some(second), DELETE)).unwrap();
+
+    m.run(restore("x")).unwrap();
+    assert_eq!(m.ids(), [first]);
+}
+
+#[test]
+fn wall_clock_starts_periods_but_ends_none() {
+    let mut m = Machine::upgraded();
+    m.retain(100);
+    let at = |m: &mut Machine, wall_ms, command| {
+        let items = [Command::WallClock(wall_ms), command].map(|command| Envelope {
+            request: None,
+            by: None,
+            command,
+        });
+        code(m.apply(items.into()).remove(1))
+    };
+    at(&mut m, 1000, named(&[1], "x", Condition::None)).unwrap();
+
+    m.wait(1000);
+    assert_eq!(at(&mut m, 9000, remove("x", false)), Err(ErrorCode::Locked));
+    m.wait(100);
+    m.run(remove("x", false)).unwrap();
+}
+
+#[test]
+fn expiry_needs_a_mirror_pass_that_began_after_the_write() {
+    let mut m = Machine::upgraded();
+    let report = |completed_in_ms| {
+        Command::Upkeep(UpkeepCommand::ReportMirror(
+            b(),
+            "m".into(),
+            Some(MirrorReport {
+                max_lag_ms: 1,
+                completed_in_ms,
+            }),
+        ))
+    };
+    m.run(Command::Upkeep(UpkeepCommand::SetRule(
+        b(),
+        rule(Action::Expire, 1, Default::default()),
+    )))
+    .unwrap();
+
+    m.run(report(None)).unwrap();
+    m.put_version("x", 1);
+    m.run(report(Some(0))).unwrap();
+    assert_eq!(m.ids_after_rules(10).len(), 1);
+
+    m.run(report(None)).unwrap();
+    m.run(report(Some(0))).unwrap();
+    assert_eq!(m.ids_after_rules(10), []);
+
+    let count = |query| match m.state.query(&query, &UnavailableDisks::new()) {
+        Ok(QueryReply::Events { events, .. }) => events.len(),
+        _ => panic!(),
+    };
+    let for_older_clients = count(Query::Events {
+        first: 1,
+        limit: 99,
+    });
+    assert_eq!(
+        count(Query::AllEvents {
+            first: 1,
+            limit: 99
+        }),
+        for_older_clients + 1
+    );
+}
+
+#[test]
+fn expiries_within_a_minute_share_a_later_event() {
+    let mut m = Machine::upgraded();
+    m.run(Command::Upkeep(UpkeepCommand::SetRule(
+        b(),
+        rule(Action::Expire, 1, Default::default()),
+    )))
+    .unwrap();
+    for content in 0..3 {
+        m.put_version("x", content);
+        m.ids_after_rules(10);
+    }
+    m.wait(120_000);
+    m.run(Command::Tick).unwrap();
+
+    let Ok(QueryReply::Events { events, .. }) = m.state.query(
+        &Query::AllEvents {
+            first: 1,
+            limit: 99,
+        },
+        &UnavailableDisks::new(),
+    ) else {
+        panic!()
+    };
+    let counts = events.into_iter().filter_map(|event| match event.what {
+        wmall_proto::event::EventKind::ObjectsExpired { objects, .. } => Some(objects),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(counts), [1, 2]);
+}
+
+#[test]
+fn version_ids_follow_the_clock_at_any_log_index() {
+    let mut m = Machine::upgraded();
+    m.run(versioning(Versioning::Enabled)).unwrap();
+    m.index = 1 << 40;
+
+    assert_eq!(m.put_version("x", 1), VersionId::Number(m.index * 1000));
+    assert_eq!(code(m.run(copy(1 << 52))), Err(ErrorCode::OutOfBounds));
+}

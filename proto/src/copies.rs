@@ -1,0 +1,58 @@
+//! What a mirror needs to make whole copies. Internal and unstable.
+//!
+//! A version's *origin* is the time of its first write in any cluster, in microseconds since the
+//! Unix epoch. A copy keeps it, so it identifies and orders versions across mirrors. The origin of
+//! a numbered version is its id.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use crate::ObjectName;
+use crate::attributes::Attributes;
+use crate::file::ObjectRecord;
+use crate::versions::{Properties, VersionId};
+
+/// The `max_lag_ms` of a mirror that reports its passes, but is not monitored.
+pub const UNMONITORED: u64 = u64::MAX;
+
+/// A version or a delete marker, as it is stored.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct VersionRecord {
+    pub name: ObjectName,
+    pub id: VersionId,
+    pub origin: u64,
+    /// `None` for a delete marker.
+    pub content: Option<VersionContent>,
+    /// The lock does not include the bucket's retention.
+    pub properties: Properties,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct VersionContent {
+    pub object: ObjectRecord,
+    pub chunk_size: u32,
+    pub attributes: Option<Attributes>,
+}
+
+/// When a mirror's passes began, in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PassTimes {
+    pub latest_ms: u64,
+    /// The last complete pass. The mirror has everything that was written earlier.
+    pub complete_ms: u64,
+}
+
+/// What a bucket may have forgotten, and how far its mirrors have come.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct MirrorCoverage {
+    /// The bucket's creation or the last metadata restore, whichever is later. The bucket knows
+    /// all writes since.
+    pub continuous_since_ms: u64,
+    pub passes: BTreeMap<String, PassTimes>,
+}
+
+/// Returns the name under which a user's mirror is recorded, so that nobody else can report for it.
+pub fn mirror_name(user: &crate::NodeName, name: &str) -> String {
+    format!("of {user} {name}")
+}
