@@ -19,7 +19,7 @@ KUBE    := 1.34
 WEED    := 4.18
 GARAGE  := 2.2.0
 MINIO   := 2025.01.20
-S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31
+S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
 PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
 TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
@@ -48,6 +48,8 @@ LEDGERS ?= 35000
 MESSAGES ?= 3000000
 SEEDS   ?= 20000
 FROM    ?= 0
+# Options of the store's model, for `make soak-store`.
+MODEL   ?= --minutes 60
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -115,7 +117,7 @@ check-rust:
 	$(TARGET)/debug/wmall-codegen --check
 
 check-scripts: sdk-tools
-	$(TOOLS)/python/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases client/python
+	$(TOOLS)/python/bin/ruff check --no-cache tests/model tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases client/python
 	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TARGET)/mypy src examples ../../tests/ci ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/tsc -p client/js/app
@@ -189,7 +191,7 @@ vectors: ## Check the test vectors of docs/formats.md with an independent implem
 	@$(call pip,vectors,tests/vectors/requirements.txt)
 	for name in receipts consensus ledger; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
-SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills models retail seeds)
+SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store models retail seeds)
 .PHONY: $(SOAKS)
 soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/testing.md has the pieces and results
 $(SOAKS): test-tools
@@ -204,6 +206,8 @@ soak-linearizable:
 	WMALL_RUNS=$(ROUNDS) $(SOAK) linearizable::
 soak-kills:
 	WMALL_KILLS=$(ROUNDS) $(SOAK) chain::acknowledged
+soak-store: program
+	PATH="$(TOOLS)/minio/bin:$$PATH" python3 -B tests/model/run.py $(BIN) --older $$(./tests/older.sh $(LAST))/wmall --logs target/model $(MODEL)
 soak-models:
 	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=$(LEDGERS) WMALL_MESSAGES=$(MESSAGES) \
 	  $(SOAK) -E 'package(/^wmall-(state|chain|chain-runtime)$$/) - test(soak_) | test(/^any_message/)'

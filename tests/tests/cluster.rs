@@ -39,6 +39,7 @@ mod lying;
 mod metadata;
 mod migrate;
 mod mirror;
+mod model;
 mod monitoring;
 mod operate;
 mod power;

@@ -1,0 +1,43 @@
+//! Runs the model of the store, which is in `tests/model`. See docs/testing.md.
+
+use std::process::Command;
+
+use wmall_tests::fixture::{V0_3_0, built_release};
+use wmall_tests::{binary, repository};
+
+fn run(options: &str) {
+    let Some(release) = built_release(V0_3_0) else {
+        return;
+    };
+    let minio = repository().join("target/tools/minio/bin");
+    let path = format!("{}:{}", minio.display(), std::env::var("PATH").unwrap());
+
+    let status = Command::new("python3")
+        .arg("-B")
+        .arg(repository().join("tests/model/run.py"))
+        .arg(binary())
+        .arg("--older")
+        .arg(release.join("wmall"))
+        .args(options.split_whitespace())
+        .env("PATH", path)
+        .status();
+    assert!(status.unwrap().success());
+}
+
+#[test]
+#[ignore = "test-all: needs Python"]
+fn every_command_is_a_step_or_excused() {
+    run("--commands");
+}
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn upgraded_store_matches_its_model() {
+    run("--seed 14 --steps 70 --shrink 0");
+}
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn full_store_matches_its_model() {
+    run("--seed 1 --steps 55 --shrink 0");
+}
