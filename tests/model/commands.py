@@ -6,8 +6,11 @@ import subprocess
 from registry import STEPS
 
 # The last words of the commands that change nothing.
-READING = """audit bundle capacity check-config completions dashboard doctor events forecast get grades health ls man ok-to-stop
-plan preflight proof review schemas share show show-config status top verify verify-proof watch""".split()
+READING = {
+    "audit", "bundle", "capacity", "check-config", "completions", "dashboard", "doctor", "events", "forecast", "get",
+    "grades", "health", "ls", "man", "ok-to-stop", "plan", "preflight", "proof", "review", "schemas", "share", "show",
+    "show-config", "status", "top", "verify", "verify-proof", "watch",
+}
 
 # An entry also excuses its subcommands.
 EXCUSED = {
@@ -38,7 +41,7 @@ def unaccounted(program):
         if " ".join(path) in known:
             return {" ".join(path)}
         text = subprocess.check_output([program, *path, "--help"], text=True).partition("Usage:")[2]
-        children = set(re.findall(r"^  ([a-z][\w-]*) ", text, re.M)) - {"help", "wmall"}
+        children = set(re.findall(r"^  ([a-z][\w-]*) ", text, re.MULTILINE)) - {"help", "wmall"}
         return {leaf for child in children for leaf in leaves([*path, child])} or {" ".join(path)}
 
     return sorted(command for command in leaves([]) ^ known if command.split()[-1] not in READING)

@@ -97,6 +97,9 @@ def lose_disks(world, rng):
     expect(finding, "a loss is reported")
 
     remedies = printed_commands(finding["advice"]) or ["mirror COPY BUCKET"]
+    if len(nodes) == 4 and "--repair" in remedies[0]:
+        result = world.cluster.attempt("mirror s3://offsite/quota plain --repair")
+        expect(result.error["code"] == "incomplete", "a repair reports what stays lost", result)
     for bucket in world.buckets:
         world.command(remedies[0].replace("COPY", f"s3://offsite/{bucket}").replace("BUCKET", bucket))
     upload_again(world, world.pinned)

@@ -4,7 +4,14 @@ import copy
 import shutil
 from dataclasses import dataclass, replace
 
-from checks import check_everything, check_file, check_offsite, check_writable, lock_of, settle
+from checks import (
+    check_everything,
+    check_file,
+    check_offsite,
+    check_writable,
+    lock_of,
+    settle,
+)
 from cluster import printed_commands
 from failure import eventually, expect, require
 from incidents import removed_files, upload_again
@@ -108,7 +115,7 @@ def adopt(world, latest, earlier):
     remaining = iter(bucket.contents())
     for name, version in latest.contents():
         is_back = any(other == name and covers(found, version) for other, found in remaining)
-        expect(is_back, "the mirror loses nothing", f"{bucket.name}/{name} {version}: {bucket.histories.get(name)}")
+        expect(is_back, "every mirrored version comes back", f"{bucket.name}/{name} {version}: {bucket.histories.get(name)}")
     world.buckets[bucket.name] = bucket
 
 
@@ -131,6 +138,8 @@ def restore(world, rng):
 
     review = b"".join(result.stdout for result in follow_finding(world, "ACCESS_HELD"))
     world.notice(b"withdrawn" in review, "the review shows the rules")
+    downloading = world.cluster.attempt("sync plain/ ./local --delete")
+    world.notice(downloading.error["code"] == "unsafe", "sync waits for the review", downloading)
     for bucket in latest.values():
         world.cluster.attempt(world.mirror_command(bucket.name))
         check_offsite(world, bucket)

@@ -118,6 +118,21 @@ def mirror(world, rng, bucket):
     check_offsite(world, bucket)
 
 
+@step(buckets="plain sealed", weight=0.5)
+def copy_back_over_newer_write(world, rng, bucket):
+    write(world, bucket, "a/1", new_version(rng))
+    check_bucket(world, bucket)
+    world.complete_mirror(bucket.name)
+    mirrored = bucket.current("a/1")
+    write(world, bucket, "a/1", new_version(rng))
+
+    command = f"mirror s3://offsite/{bucket.name} {bucket.name}"
+    expect(not world.cluster.attempt(command).is_ok, "older data replaces newer only on request")
+    check_bucket(world, bucket)
+    world.command(f"{command} --if-newer replace")
+    bucket.put("a/1", mirrored)
+
+
 def copy_elsewhere(world, rng, bucket, source):
     prefix = rng.choice(["", *(prefix for prefix in PREFIXES if bucket.versions(prefix))])
     copy = bucket.name if bucket.is_sealed else world.unique("copy")

@@ -179,6 +179,7 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
                 }
             }
             store.allow_deletion(force).await?;
+            context.confirm("deletion is allowed; lifecycle rules, jobs and mirrors resume");
             store.close().await;
             Ok(())
         }

@@ -125,7 +125,7 @@ impl Review<'_> {
                 "removed",
                 name,
                 format!(
-                    "{} version(s); `wmall ls --removed {name}` shows when they expire",
+                    "{} version(s); `wmall ls --removed {name}` shows which of them expire",
                     bucket.trash
                 ),
             );

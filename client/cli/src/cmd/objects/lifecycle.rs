@@ -260,7 +260,10 @@ async fn set_rule(
     consent: Consent,
 ) -> Outcome {
     let plan: Option<RulePlan> = store.plan_rule(&bucket, &rule).await?;
-    let effect = describe_effect(&rule, plan);
+    let mut effect = describe_effect(&rule, plan);
+    if rule.action == Action::Expire && store.versioning(bucket.clone()).await?.is_enabled() {
+        effect += "; with versioning, that adds delete markers and frees no space";
+    }
     if consent.dry_run {
         return context.format.print(&plan, |_| effect.clone());
     }
