@@ -134,14 +134,16 @@ impl CapacityReport {
 
     /// Returns the ratio up to which moves between pools may fill the cluster.
     ///
-    /// That is just below the danger level. In a fuller cluster, a move that saves space may take a
-    /// quarter of the room that is left until writes stop. `released_bytes` await deletion.
+    /// A move that needs more space for good stops just below the danger level. One that saves space
+    /// only borrows it, and leaves the room above the alarm to users and to repair. In a fuller
+    /// cluster, it may take a quarter of the room that is left until writes stop. `released_bytes`
+    /// await deletion.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn move_ceiling_ppm(&self, saves_space: bool, released_bytes: u64) -> u64 {
-        const USUAL_PPM: u64 = CapacityLevel::DANGER_PPM - 10_000;
+        const MARGIN_PPM: u64 = 10_000;
         if !saves_space {
-            return USUAL_PPM;
+            return CapacityLevel::DANGER_PPM - MARGIN_PPM;
         }
 
         let live = self.share_ppm(
@@ -156,7 +158,7 @@ impl CapacityReport {
             .into_iter()
             .find(|stop| live < *stop)
             .unwrap_or(1_000_000);
-        USUAL_PPM.max(live + stop.saturating_sub(live) / 4)
+        (CapacityLevel::WARNING_PPM - MARGIN_PPM).max(live + stop.saturating_sub(live) / 4)
     }
 
     /// Returns the completeness ratio in everyday words, such as `1% full`.
@@ -266,6 +268,24 @@ pub struct UsageSample {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn saving_move_leaves_most_of_the_free_space() {
+        let ceiling = |saves_space, needed_bytes, released_bytes| {
+            let report = CapacityReport {
+                needed_bytes,
+                total_bytes: 1000,
+                ..CapacityReport::default()
+            };
+            report.move_ceiling_ppm(saves_space, released_bytes)
+        };
+
+        assert_eq!(ceiling(true, 300, 0), 690_000);
+        assert_eq!(ceiling(true, 700, 0), 750_000);
+        assert_eq!(ceiling(true, 740, 40), 750_000);
+        assert_eq!(ceiling(true, 910, 0), 920_000);
+        assert_eq!(ceiling(false, 300, 0), 840_000);
+    }
 
     #[test]
     fn levels_begin_where_they_should() {
