@@ -100,6 +100,8 @@ def lose_disks(world, rng):
     if len(nodes) == 4 and "--repair" in remedies[0]:
         result = world.cluster.attempt("mirror s3://offsite/quota plain --repair")
         expect(result.error["code"] == "incomplete", "a repair reports what stays lost", result)
+        result = world.cluster.attempt("mirror s3://offsite/plain mistyped --repair")
+        expect(result.error["code"] == "not_found", "a repair needs its bucket", result)
     for bucket in world.buckets:
         world.command(remedies[0].replace("COPY", f"s3://offsite/{bucket}").replace("BUCKET", bucket))
     upload_again(world, world.pinned)

@@ -23,15 +23,21 @@ from registry import incident
 class Backup:
     buckets: dict
     has_ballast: bool
+    unpinned: set
 
 
 @incident("meta snapshot save", weight=0.5, is_portable=True)
 def back_up(world, rng):
-    """The backup has an expiry rule that the operator then withdraws."""
+    """The backup has an expiry rule and removed files, which the operator then withdraws and undeletes."""
     world.command("bucket lifecycle set probe withdrawn --prefix later/ --older-than 1ms --expire")
+    for cid in world.pinned:
+        world.command(f"rm {cid}")
     world.command("meta snapshot save backup.snap")
+
     world.command("bucket lifecycle rm probe withdrawn")
-    world.backup = Backup(copy.deepcopy(world.buckets), world.has_ballast)
+    for cid in world.pinned:
+        world.command(f"undelete {cid}")
+    world.backup = Backup(copy.deepcopy(world.buckets), world.has_ballast, set(world.pinned))
 
 
 def lose_metadata(world, options):
@@ -116,6 +122,7 @@ def adopt(world, latest, earlier):
     for name, version in latest.contents():
         is_back = any(other == name and covers(found, version) for other, found in remaining)
         expect(is_back, "every mirrored version comes back", f"{bucket.name}/{name} {version}: {bucket.histories.get(name)}")
+    expect(set(latest.names()) <= set(bucket.names()), "no revived delete marker hides an object", bucket.name)
     world.buckets[bucket.name] = bucket
 
 
@@ -138,10 +145,16 @@ def restore(world, rng):
 
     review = b"".join(result.stdout for result in follow_finding(world, "ACCESS_HELD"))
     world.notice(b"withdrawn" in review, "the review shows the rules")
-    downloading = world.cluster.attempt("sync plain/ ./local --delete")
+    # Otherwise their undelete period would end without the operator's knowledge.
+    recovered = (world.directory / "recovered.files").read_text()
+    expect(all(cid in recovered for cid in backup.unpinned), "removed files are recovered", backup.unpinned)
+
+    downloading = world.cluster.attempt(f"sync plain/ ./local {rng.choice(['', '--delete'])}")
     world.notice(downloading.error["code"] == "unsafe", "sync waits for the review", downloading)
     for bucket in latest.values():
         world.cluster.attempt(world.mirror_command(bucket.name))
+        from_timer = world.cluster.attempt(f"mirror {bucket.name} s3://offsite/{bucket.name}")
+        world.notice(from_timer.error["code"] == "unsafe", "mirrors wait for the review", from_timer)
         check_offsite(world, bucket)
 
     eventually(lambda: check_writable(world))

@@ -4,6 +4,7 @@ import time
 from email.header import decode_header, make_header
 
 from checks import check_bucket, check_copy, check_offsite, check_writable
+from cluster import printed_commands
 from failure import eventually, expect, require
 from objects import PREFIXES, REPLACEABLE, new_version, write
 from registry import incident, step
@@ -53,7 +54,8 @@ def move_ballast(world, rng):
 
     eventually(has_stopped)
     change_jobs(world, "cancel", "ballast")
-    expect(max(ratios) < 850_000, "background work leaves room", max(ratios))
+    # The repair after a node's restart needs room too.
+    expect(max(ratios) < max(ratios[0], 700_000) + 60_000, "background work leaves room", ratios)
     check_writable(world)
 
 
@@ -127,7 +129,10 @@ def copy_back_over_newer_write(world, rng, bucket):
     write(world, bucket, "a/1", new_version(rng))
 
     command = f"mirror s3://offsite/{bucket.name} {bucket.name}"
-    expect(not world.cluster.attempt(command).is_ok, "older data replaces newer only on request")
+    result = world.cluster.attempt(command)
+    expect(not result.is_ok, "older data replaces newer only on request")
+    # The newer write may be the bad one, so no remedy may copy it over the mirror.
+    expect(not printed_commands(result.error["hint"]), "no hint destroys data", result)
     check_bucket(world, bucket)
     world.command(f"{command} --if-newer replace")
     bucket.put("a/1", mirrored)
@@ -157,8 +162,20 @@ def copy_to_other_cluster(world, rng, bucket):
 
 @step(buckets="plain versioned quota")
 def update_other_cluster(world, rng, bucket):
+    def contents(options):
+        listing = world.other.attempt(f"ls {bucket.name} {options}")
+        return {(entry["name"], entry["file"]) for entry in (listing.json() if listing.is_ok else []) if "file" in entry}
+
     command = f"mirror {bucket.name} {bucket.name} --dest-config {world.other.config} --delete --if-newer replace"
-    world.command(command)
+    if bucket.is_versioned:
+        before = contents("--versions")
+        # Removing a delete marker can uncover a version that the second pass hides.
+        world.command(command)
+        world.command(command)
+        expect(before <= contents("--versions"), "--delete alone keeps the destination's versions", bucket.name)
+        expect(contents("") == {(name, bucket.current(name).cid) for name in bucket.names()}, "a copy is current")
+
+    world.command(f"{command} --delete-versions")
     check_copy(world, bucket, bucket.name, "")
 
 

@@ -5,12 +5,47 @@ use std::time::Duration;
 
 use serde_json::Value;
 use wmall_tests::status::{all_stable, chunks, node, slots};
-use wmall_tests::{Cluster, Files, bytes, section, wait_until};
+use wmall_tests::{Cluster, Files, bytes, section, segments, wait_until};
+
+use crate::lifecycle::words;
 
 const LONG: Duration = Duration::from_secs(90);
 
 fn put_files(cluster: &Cluster) -> Files {
     cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"])
+}
+
+#[test]
+#[ignore = "test-all"]
+fn two_damaged_pools_heal_each_other() {
+    const CHUNK_BYTES: u64 = 64 << 10;
+    let options = "--metadata 1 --data 1 --scheme 1x --pgs 8 --scrub-pass 2s";
+    let cluster = Cluster::up_with(&words(options));
+    cluster.run(&words("pool create other --scheme 1x --pgs 8"));
+
+    let content = bytes(1, 2 * CHUNK_BYTES as usize);
+    let path = cluster.write("in", &content);
+    let [cid, _] =
+        ["1x", "other"].map(|pool| cluster.put(&path, &["--pool", pool, "--chunk-size", "64K"]));
+
+    // Pieces sort by pool and chunk, so the first and the last differ in both.
+    let pieces = || {
+        let all = segments::pieces(&cluster.disk("data-1")).into_values();
+        Vec::from_iter(all.filter(|piece| piece.length == CHUNK_BYTES))
+    };
+    let before = pieces();
+    assert_eq!(before.len(), 4);
+    before[0].rot();
+    before[3].rot();
+
+    wait_until("both pieces are written again", LONG, || {
+        let after = pieces();
+        after.len() == 4 && [0, 3].iter().all(|&at| after[at].at != before[at].at)
+    });
+    cluster.wait_status("nothing is lost", LONG, |status| {
+        chunks(status, &["lost"]) == 0
+    });
+    cluster.assert_content(&cid, &content);
 }
 
 #[test]

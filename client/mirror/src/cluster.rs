@@ -107,11 +107,13 @@ impl ClusterBucket {
             .await
     }
 
-    pub(crate) async fn unreconciled_before_ms(&self, mirror: &str) -> Result<u64> {
-        let before_ms = self
+    pub(crate) async fn unreconciled_before_ms(&self, mirror: Option<&str>) -> Result<u64> {
+        let asking = self
             .client
-            .unreconciled_before_ms(self.bucket.clone(), mirror)
-            .await?;
+            .unreconciled_before_ms(self.bucket.clone(), mirror);
+        // The destination of a dry run may not exist.
+        let before_ms = found(asking.await)?.unwrap_or(0);
+
         let is_recent =
             wmall_runtime::clock::now_ms() < before_ms.saturating_add(UNRECORDED_GUARD_MS);
         Ok(if is_recent || self.keeps_origins.load(Relaxed) {
@@ -176,7 +178,11 @@ impl ClusterBucket {
     pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
         check_sealed(wanted.source, self.bucket.as_str(), &self.prefix)?;
         let source = &wanted.source.settings;
-        let current = match found(self.settings().await)? {
+        let current = match self.settings().await {
+            Err(why) if wanted.must_exist => return Err(why),
+            settings => found(settings)?,
+        };
+        let current = match current {
             Some(current) => current,
             None if wanted.is_dry_run => source.clone(),
             None => self.create(wanted).await.map_err(|why| {
@@ -320,8 +326,8 @@ impl ClusterBucket {
     }
 
     pub(crate) async fn has_lost(&self, object: &Object) -> Result<bool> {
-        let (damaged, _) = self.client.pools_by_damage(file_of(object)?).await?;
-        Ok(!damaged.is_empty())
+        let damage = self.client.damage(file_of(object)?).await?;
+        Ok(!damage.damaged_pools.is_empty())
     }
 
     pub(crate) async fn repair(
@@ -333,10 +339,11 @@ impl ClusterBucket {
     ) -> Result<()> {
         let name = self.name(name)?;
         let file = file_of(copy)?;
-        let (damaged, intact) = self.client.pools_by_damage(file).await?;
+        let damage = self.client.damage(file).await?;
+        let seems_intact = damage.damaged_pools.is_empty();
 
         // Without a CID, the original may have other content than its copy.
-        if !self.keeps_origins.load(Relaxed) || damaged.is_empty() && original.cid.is_none() {
+        if !self.keeps_origins.load(Relaxed) || seems_intact && original.cid.is_none() {
             let writer = self
                 .upload(&name, original, Condition::Match(file), source)
                 .await?;
@@ -344,7 +351,12 @@ impl ClusterBucket {
         }
 
         // A read may find damage that the metadata nodes do not know yet.
-        for pool in if damaged.is_empty() { intact } else { damaged } {
+        let pools = if seems_intact {
+            damage.intact_pools
+        } else {
+            damage.damaged_pools
+        };
+        for pool in pools {
             let place = (self.bucket.clone(), name.clone());
             let mut writer = self
                 .client

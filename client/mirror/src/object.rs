@@ -155,6 +155,8 @@ pub(crate) struct Preparation<'a> {
     pub(crate) pool: Option<&'a wmall_proto::PoolName>,
     pub(crate) keeps_newer: bool,
     pub(crate) is_dry_run: bool,
+    /// Whether a missing bucket is an error.
+    pub(crate) must_exist: bool,
 }
 
 /// Returns the keyring that the destination must have. With `keeps_newer`, its `current` one may be

@@ -14,7 +14,7 @@ use wmall_runtime::clock::now_ms;
 use crate::index::Index;
 use crate::listing::{Pair, paired};
 use crate::object::{Change, Listed, Object, Preparation, Result, Version, cid_of, error};
-use crate::plan::{IfNewer, Plan, Rules, plan};
+use crate::plan::{Conflict, IfNewer, Plan, Rules, plan};
 use crate::s3::{PART_BYTES, nested_mirror};
 use crate::side::Side;
 use crate::summary::{MirrorSummary, Omissions};
@@ -47,6 +47,9 @@ pub struct MirrorOptions {
     pub if_newer: IfNewer,
     /// Only rewrites the content that the destination lists, but has lost.
     pub repair: bool,
+    /// With `max_delete`, also deletes the versions that the source lacks from a cluster's bucket.
+    /// Otherwise they stay as noncurrent versions.
+    pub delete_versions: bool,
 }
 
 /// What a pass has done about one name.
@@ -123,8 +126,8 @@ impl Mirror {
     /// # Errors
     ///
     /// Fails if a side cannot be listed, or the destination cannot take the source's keyring. `Unsafe` if too many objects
-    /// would be removed; the others have been copied then. A monitored or deleting mirror also gets
-    /// `Unsafe` until a restore of the source's metadata has been reviewed.
+    /// would be removed; the others have been copied then. A pass also gets `Unsafe` until a restore of
+    /// the source's metadata has been reviewed.
     pub async fn pass(&self) -> Result<MirrorSummary> {
         let started = Instant::now();
         let rules = self.prepare().await?;
@@ -137,7 +140,10 @@ impl Mirror {
 
         // The source's key may have been rotated during the pass, or its metadata restored.
         let rules = self.prepare().await?;
-        summary.omitted.versions += self.source.count_unreadable_versions(&rules.source).await?;
+        match self.source.count_unreadable_versions().await? {
+            Some(count) => summary.omitted.versions += count,
+            None => summary.has_unknown_history = true,
+        }
         let settings = &rules.source.settings;
         summary.is_unprotected = settings.versioning.protects(&settings.rules)
             && !self.destination.is_protected(&rules.destination).await;
@@ -196,13 +202,19 @@ impl Mirror {
         Ok((all, surplus))
     }
 
+    /// The history on an S3 service is the mirror's own. A cluster's belongs to its bucket.
+    fn deletes_versions(&self) -> bool {
+        self.options.max_delete.is_some()
+            && (self.options.delete_versions || self.destination.is_s3())
+    }
+
     /// Returns the name under which the source remembers a complete pass after a restore. A pass
-    /// without `--delete` ignores what the source lacks, so it must not vouch for one that deletes.
+    /// ignores what it would not delete, so it must not vouch for one that deletes more.
     fn pass_name(&self) -> String {
-        let mode = if self.options.max_delete.is_some() {
-            "-"
-        } else {
-            "+"
+        let mode = match self.options.max_delete {
+            None => "+",
+            Some(_) if self.deletes_versions() => "-",
+            Some(_) => "=",
         };
         format!("{mode}{}", blake3::hash(self.name.as_bytes()))
     }
@@ -216,7 +228,11 @@ impl Mirror {
             dry_run,
             ..
         } = self.options;
-        if (max_lag.is_some() || max_delete.is_some()) && !dry_run {
+
+        // An operator who recovers two clusters must be able to copy from one to the other.
+        let is_recovery =
+            (repair || if_newer != IfNewer::Fail) && max_lag.is_none() && max_delete.is_none();
+        if !is_recovery && !dry_run {
             self.source.check_reviewed().await?;
         }
 
@@ -226,20 +242,28 @@ impl Mirror {
             pool: self.options.pool.as_ref(),
             keeps_newer: if_newer == IfNewer::Keep || repair,
             is_dry_run: dry_run || repair,
+            must_exist: repair,
         };
         let destination = self.destination.prepare(&preparation).await?;
 
+        let unreconciled_before_ms = self
+            .source
+            .unreconciled_before_ms(Some(&self.pass_name()))
+            .await?;
+        let revived_before_ms = match if_newer {
+            IfNewer::Keep => self.destination.unreconciled_before_ms(None).await?,
+            _ => 0,
+        };
         Ok(Rules {
             source,
             destination,
             enforces_locks: !self.destination.is_s3(),
             deletes: max_delete.is_some(),
+            deletes_versions: self.deletes_versions(),
             knows_restores: !self.source.is_s3(),
             if_newer,
-            unreconciled_before_ms: self
-                .source
-                .unreconciled_before_ms(&self.pass_name())
-                .await?,
+            unreconciled_before_ms,
+            revived_before_ms,
         })
     }
 
@@ -296,15 +320,21 @@ impl Mirror {
             removals: plan.removals.len(),
             ..Outcome::default()
         };
-        outcome.summary.omitted = plan.omitted;
-        outcome.summary.newer = plan.is_newer.into();
+        let summary = &mut outcome.summary;
+        summary.omitted = plan.omitted;
+        let Some(conflict) = plan.conflict else {
+            return outcome;
+        };
 
-        if plan.is_newer && self.options.if_newer == IfNewer::Fail {
-            let reason =
-                "the destination has newer data, or data that the source may have forgotten";
-            outcome
-                .summary
-                .fail(name.into(), &error(ErrorCode::Unsafe, reason, ""));
+        summary.newer = 1;
+        summary.forgotten = u64::from(conflict == Conflict::Forgotten);
+        let reason = match conflict {
+            Conflict::Forgotten => "the destination has data that the source may have forgotten",
+            Conflict::Newer => "the destination has newer data",
+        };
+        match self.options.if_newer {
+            IfNewer::Fail => summary.fail(name.into(), &error(ErrorCode::Unsafe, reason, "")),
+            _ => summary.kept.push(name.into()),
         }
         outcome
     }
@@ -337,8 +367,8 @@ impl Mirror {
         // What counts as equal depends on these rules too.
         let copy = copy.map(|copy| {
             format!(
-                "{} {} {}",
-                copy.version, rules.deletes, rules.destination.has_history
+                "{} {} {} {}",
+                copy.version, rules.deletes, rules.deletes_versions, rules.destination.has_history
             )
         });
         let index = self
@@ -534,7 +564,7 @@ impl Mirror {
         }
 
         // A change since the first comparison waits for the next pass.
-        if plan.is_newer
+        if plan.conflict.is_some()
             || plan
                 .changes
                 .iter()

@@ -32,11 +32,24 @@ pub(crate) struct Rules {
     /// Whether the destination enforces locks, so that they can only become stronger.
     pub(crate) enforces_locks: bool,
     pub(crate) deletes: bool,
+    /// Whether the mirror also deletes versions by their ids. Otherwise it only hides them.
+    pub(crate) deletes_versions: bool,
     /// Whether the source is a cluster, which knows when it was restored.
     pub(crate) knows_restores: bool,
     pub(crate) if_newer: IfNewer,
     /// The source may have forgotten what was written before this time.
     pub(crate) unreconciled_before_ms: u64,
+    /// A restore may have brought back the destination's delete markers from before this time.
+    pub(crate) revived_before_ms: u64,
+}
+
+/// Why the destination keeps something that differs from the source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Conflict {
+    /// The source may have had it before its restore.
+    Forgotten,
+    /// It was written later than the source's. Only the operator knows which of the two is good.
+    Newer,
 }
 
 #[derive(Debug, Default)]
@@ -47,8 +60,7 @@ pub(crate) struct Plan {
     pub(crate) removals: Vec<Change>,
     /// Each original that has a copy, with that copy.
     pub(crate) matches: Vec<(Version, Version)>,
-    /// Whether the destination keeps something that the source may have forgotten.
-    pub(crate) is_newer: bool,
+    pub(crate) conflict: Option<Conflict>,
     pub(crate) omitted: Omissions,
 }
 
@@ -100,6 +112,16 @@ impl Planner<'_> {
             && self.rules.if_newer != IfNewer::Replace
     }
 
+    /// Records that a copy stays although the source differs.
+    fn spare(&mut self, copy: &Version) {
+        let conflict = if self.may_be_forgotten(copy) {
+            Conflict::Forgotten
+        } else {
+            Conflict::Newer
+        };
+        self.plan.conflict = self.plan.conflict.max(Some(conflict));
+    }
+
     /// Returns whether the source's current object replaces a copy that has a later origin.
     fn overrides(&self, copy: &Version) -> bool {
         let rules = self.rules;
@@ -129,7 +151,7 @@ impl Planner<'_> {
             (Some(original), Some(copy))
                 if copy.written_ms() > original.written_ms() && !self.overrides(copy) =>
             {
-                self.plan.is_newer = true
+                self.spare(copy)
             }
             (Some(original), _) => self.add_on_top(original, copies),
             (None, Some(copy)) if self.rules.deletes => self.remove(copy, Change::Remove),
@@ -164,6 +186,10 @@ impl Planner<'_> {
                     surplus.remove(&copy.origin);
                     self.keep(original, copy);
                 }
+                // An undelete may have removed this marker after the source's backup.
+                None if hides && self.rules.deletes && self.may_be_forgotten(original) => {
+                    self.spare(original)
+                }
                 None if hides && self.rules.deletes => self
                     .plan
                     .removals
@@ -182,45 +208,67 @@ impl Planner<'_> {
             .iter()
             .filter(|copy| copy.origin >= oldest && surplus.contains_key(&copy.origin))
         {
-            self.drop_surplus(copy, current(originals));
+            self.drop_surplus(copy, originals);
         }
 
-        // The source has deleted its latest version, or has forgotten it.
-        if let Some((original, copy)) = current(originals).zip(current(copies))
-            && copy.origin > original.origin
-            && !copy.has_content_of(original)
-            && !self.rules.deletes
-        {
-            if self.overrides(copy) {
-                self.add_on_top(original, copies);
-            } else {
-                self.plan.omitted.removals += 1;
-            }
+        if !self.rules.deletes_versions {
+            self.cover_surplus(originals, copies);
         }
     }
 
-    fn drop_surplus(&mut self, copy: &Version, current_original: Option<&Version>) {
+    /// Follows a source that has deleted its latest version, or has forgotten it, and keeps the copy
+    /// as a noncurrent version.
+    fn cover_surplus(&mut self, originals: &[Version], copies: &[Version]) {
+        let is_surplus = |copy: &&Version| {
+            originals
+                .first()
+                .is_none_or(|latest| latest.origin < copy.origin)
+        };
+        let Some(copy) = current(copies).filter(is_surplus) else {
+            return;
+        };
+
+        match current(originals) {
+            Some(original) if copy.has_content_of(original) => {}
+            Some(original) if self.overrides(copy) => self.add_on_top(original, copies),
+            Some(_) if !self.rules.deletes => self.plan.omitted.removals += 1,
+            Some(_) => self.spare(copy),
+            None if !self.rules.deletes => {}
+            None if self.is_protected_as_newer(copy, originals) => self.spare(copy),
+            None => self.remove(copy, Change::Remove),
+        }
+    }
+
+    fn is_protected_as_newer(&self, copy: &Version, originals: &[Version]) -> bool {
+        let is_newer = |latest: &Version| latest.origin < copy.origin;
+        originals.first().is_some_and(is_newer) && !self.overrides(copy)
+    }
+
+    fn drop_surplus(&mut self, copy: &Version, originals: &[Version]) {
         let lock = copy.properties.lock;
         let is_locked = lock.legal_hold
             || lock
                 .retention
                 .is_some_and(|retention| retention.binds(self.now_ms, false));
-        let is_undeleted = current_original.is_some_and(|original| original.origin < copy.origin)
-            && self.rules.if_newer != IfNewer::Keep;
+        let may_uncover = self.rules.if_newer != IfNewer::Keep
+            || copy.written_ms() < self.rules.revived_before_ms;
+        let is_undeleted =
+            may_uncover && current(originals).is_some_and(|original| original.origin < copy.origin);
 
         match copy.object {
-            None if is_undeleted && self.may_be_forgotten(copy) => self.plan.is_newer = true,
+            None if is_undeleted && self.may_be_forgotten(copy) => self.spare(copy),
             None if is_undeleted => self.plan.changes.push(Change::Delete(copy.clone())),
-            _ if !self.rules.deletes => {}
+            _ if !self.rules.deletes_versions => {}
 
             Some(_) if is_locked && self.rules.enforces_locks => self.plan.omitted.removals += 1,
+            _ if self.is_protected_as_newer(copy, originals) => self.spare(copy),
             _ => self.remove(copy, Change::Delete),
         }
     }
 
     fn remove(&mut self, copy: &Version, change: fn(Version) -> Change) {
         if self.may_be_forgotten(copy) {
-            self.plan.is_newer = true;
+            self.spare(copy);
         } else {
             self.plan.removals.push(change(copy.clone()));
         }
@@ -280,14 +328,18 @@ impl Planner<'_> {
             let is_weaker = mode(wanted.lock) == Some(LockMode::Compliance)
                 && mode(lock) == Some(LockMode::Governance);
             self.plan.omitted.locks += u64::from(is_weaker);
-            self.plan.is_newer |= !self.rules.enforces_locks && self.lasting(lock) != wanted.lock;
+            if !self.rules.enforces_locks && self.lasting(lock) != wanted.lock {
+                self.spare(copy);
+            }
             wanted.lock = lock;
         }
 
         // Tags have no time, so any difference after a restore may be a forgotten change.
         if wanted.tags != held.tags && !held.tags.is_empty() {
             let may_be_forgotten = self.may_be_forgotten(copy);
-            self.plan.is_newer |= may_be_forgotten;
+            if may_be_forgotten {
+                self.spare(copy);
+            }
             if may_be_forgotten
                 || original.lacks_tags
                 || wanted.tags.is_empty() && self.rules.if_newer == IfNewer::Keep
@@ -306,129 +358,4 @@ impl Planner<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::object::Object;
-
-    /// The versions that were written at the milliseconds of the set bits. Every third is a marker.
-    fn history(bits: u32) -> Vec<Version> {
-        let version = |ms: u64| Version {
-            origin: ms * 1000,
-            object: (!ms.is_multiple_of(3)).then_some(Object {
-                size: ms,
-                cid: None,
-                chunk_size: 0,
-                attributes: None,
-                s3_etag: None,
-                s3_path: None,
-            }),
-            ..Version::default()
-        };
-        (1..=6)
-            .rev()
-            .filter(|ms| bits & (1 << (ms - 1)) != 0)
-            .map(version)
-            .collect()
-    }
-
-    fn after_pass(rules: &Rules, originals: &[Version], mut copies: Vec<Version>) -> Vec<Version> {
-        let Plan {
-            changes, removals, ..
-        } = plan(rules, originals, &copies, 0);
-        for change in changes.into_iter().chain(removals) {
-            match change {
-                Change::Add(version, _) if rules.destination.has_history => copies.push(version),
-                Change::Add(version, _) => copies = vec![version],
-                Change::Delete(version) | Change::Remove(version) => {
-                    copies.retain(|copy| *copy != version)
-                }
-                Change::Relabel(..) => {}
-            }
-        }
-        copies.sort_by_key(|copy| std::cmp::Reverse(copy.origin));
-        copies
-    }
-
-    fn rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> Rules {
-        let side = Status {
-            has_history,
-            ..Status::default()
-        };
-        Rules {
-            source: side.clone(),
-            destination: side,
-            deletes,
-            unreconciled_before_ms,
-            ..Rules::default()
-        }
-    }
-
-    fn all_pairs() -> impl Iterator<Item = (Vec<Version>, Vec<Version>)> {
-        (0..1 << 12).map(|bits| (history(bits), history(bits >> 6)))
-    }
-
-    #[test]
-    fn one_deleting_pass_makes_histories_equal() {
-        for (originals, copies) in all_pairs() {
-            assert_eq!(
-                after_pass(&rules(true, true, 0), &originals, copies),
-                originals
-            );
-        }
-    }
-
-    #[test]
-    fn no_content_is_lost_without_delete_or_after_a_restore() {
-        for (originals, copies) in all_pairs() {
-            for rules in [rules(true, false, 0), rules(true, true, 7)] {
-                let after = after_pass(&rules, &originals, copies.clone());
-                assert!(
-                    originals
-                        .iter()
-                        .chain(&copies)
-                        .all(|version| version.object.is_none() || after.contains(version))
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn restored_source_keeps_later_delete_markers() {
-        for deletes in [false, true] {
-            assert_eq!(
-                after_pass(&rules(true, deletes, 7), &history(0b001), history(0b101)),
-                history(0b101)
-            );
-        }
-    }
-
-    #[test]
-    fn undated_copy_is_newer_only_after_a_restore() {
-        let copies = [Version {
-            is_undated: true,
-            ..history(2).remove(0)
-        }];
-        for restored_ms in [0, 7] {
-            let rules = Rules {
-                knows_restores: true,
-                ..rules(false, false, restored_ms)
-            };
-            assert_eq!(
-                plan(&rules, &history(1), &copies, 0).is_newer,
-                restored_ms > 0
-            );
-        }
-    }
-
-    #[test]
-    fn older_object_replaces_newer_one_only_on_request() {
-        let older = history(1);
-        let newer = history(2);
-        let mut rules = rules(false, true, 0);
-        assert!(plan(&rules, &older, &newer, 0).is_newer);
-        assert_eq!(after_pass(&rules, &older, newer.clone()), newer);
-
-        rules.if_newer = IfNewer::Replace;
-        assert_eq!(after_pass(&rules, &older, newer), older);
-    }
-}
+mod tests;

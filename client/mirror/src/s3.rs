@@ -1,7 +1,6 @@
 //! A bucket of an S3 service, as one side of a mirror.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
@@ -20,7 +19,7 @@ use crate::object::{
     Content, Listed, Object, Preparation, Result, Settings, Status, Version, check_sealed,
     choose_keyring, cid_of, error,
 };
-use crate::s3_foreign::{Service, lock_of};
+use crate::s3_foreign::{MAX_RETRIES, RETRY_TIMEOUT, Service, lock_of};
 use crate::s3_format::{OWN, decode_settings, encode_settings, foreign, key_of, name_of, native};
 use crate::s3_responses::{Connector, RawHeaders};
 
@@ -153,8 +152,8 @@ impl S3Bucket {
                     .is_some_and(|url| url.starts_with("http://")),
             )
             .with_retry(RetryConfig {
-                max_retries: 5,
-                retry_timeout: Duration::from_secs(60),
+                max_retries: MAX_RETRIES,
+                retry_timeout: RETRY_TIMEOUT,
                 ..RetryConfig::default()
             });
         // Amazon S3 rejects an upload without a checksum if the bucket has a default retention.
@@ -299,17 +298,18 @@ impl S3Bucket {
         Ok(self.status(match settings {
             Some(settings) => settings,
             None => Settings {
-                versioning: self.service.versioning().await?,
+                versioning: self.service.versioning().await?.unwrap_or_default(),
                 ..Settings::default()
             },
         }))
     }
 
-    pub(crate) async fn count_foreign_versions(&self, status: &Status) -> Result<u64> {
-        if self.is_mirror() || status.settings.versioning == Versioning::Off {
-            return Ok(0);
+    pub(crate) async fn count_foreign_versions(&self) -> Result<Option<u64>> {
+        match self.service.versioning().await? {
+            None => Ok(None),
+            Some(Versioning::Off) => Ok(Some(0)),
+            Some(_) => self.service.count_noncurrent(&self.prefix).await,
         }
-        self.service.count_noncurrent(&self.prefix).await
     }
 
     pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {

@@ -1,5 +1,8 @@
 //! Reads the tags, locks and versioning of an S3 service itself, which `object_store` cannot.
 
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
 use hyper::{HeaderMap, StatusCode};
 use object_store::ClientOptions;
 use object_store::aws::{
@@ -24,6 +27,11 @@ const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~');
 const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 const DAY_MS: u64 = 86_400_000;
+
+/// A request to an S3 service is repeated this often, but not after [`RETRY_TIMEOUT`].
+pub(crate) const MAX_RETRIES: usize = 5;
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 fn unavailable(why: impl std::fmt::Display) -> ClientError {
     error(
@@ -171,11 +179,29 @@ impl Service {
         })
     }
 
-    /// Returns the status instead if the service lacks the feature, or the key lacks the right.
-    async fn get<T: DeserializeOwned>(
-        &self,
-        target: &str,
-    ) -> Result<std::result::Result<T, StatusCode>> {
+    /// Returns `None` if the key lacks the right, and the default if the service lacks the feature.
+    async fn get<T: Default + DeserializeOwned>(&self, target: &str) -> Result<Option<T>> {
+        let started = Instant::now();
+        let mut response = self.send(target).await;
+        for retry in 0..MAX_RETRIES {
+            if response.is_ok() || started.elapsed() >= RETRY_TIMEOUT {
+                break;
+            }
+            tokio::time::sleep(FIRST_PAUSE * (1 << retry)).await;
+            response = self.send(target).await;
+        }
+
+        match response? {
+            (StatusCode::OK, body) => quick_xml::de::from_reader(&body[..])
+                .map(Some)
+                .map_err(unavailable),
+            (StatusCode::FORBIDDEN, _) => Ok(None),
+            _ => Ok(Some(T::default())),
+        }
+    }
+
+    /// Fails unless the response is final.
+    async fn send(&self, target: &str) -> Result<(StatusCode, Bytes)> {
         let credential = self
             .credentials
             .get_credential()
@@ -192,10 +218,7 @@ impl Service {
         let status = response.status();
         let body = response.into_body().bytes().await.map_err(unavailable)?;
         match status.as_u16() {
-            200 => quick_xml::de::from_reader(&body[..])
-                .map(Ok)
-                .map_err(unavailable),
-            400..=405 | 501 => Ok(Err(status)),
+            200 | 400..=405 | 501 => Ok((status, body)),
             _ => Err(unavailable(status)),
         }
     }
@@ -203,35 +226,37 @@ impl Service {
     /// Returns `None` if the key may not read the tags.
     pub(crate) async fn tags(&self, path: &Path) -> Result<Option<Tags>> {
         let target = format!("{}?tagging=", utf8_percent_encode(path.as_ref(), IN_PATH));
-        let tags = match self.get::<Tagging>(&target).await? {
-            Err(StatusCode::FORBIDDEN) => return Ok(None),
-            tagging => tagging.unwrap_or_default().tag_set.tag,
+        let Some(tagging) = self.get::<Tagging>(&target).await? else {
+            return Ok(None);
         };
-        Ok(Some(
-            tags.into_iter().map(|tag| (tag.key, tag.value)).collect(),
-        ))
+
+        let tags = tagging.tag_set.tag.into_iter();
+        Ok(Some(tags.map(|tag| (tag.key, tag.value)).collect()))
     }
 
-    pub(crate) async fn versioning(&self) -> Result<Versioning> {
-        let locking: Configuration = self.get("?object-lock=").await?.unwrap_or_default();
+    /// Returns `None` if the key may not read the bucket's Object Lock or versioning.
+    pub(crate) async fn versioning(&self) -> Result<Option<Versioning>> {
+        let Some(locking) = self.get::<Configuration>("?object-lock=").await? else {
+            return Ok(None);
+        };
         if locking.object_lock_enabled == "Enabled" {
             let Period { mode, days, years } = locking.rule.default_retention;
             let period_ms =
                 (u64::from(days) + (u64::from(years) * 1461).div_ceil(4)).saturating_mul(DAY_MS);
-            return Ok(Versioning::Locking(
-                parse_mode(&mode).map(|mode| DefaultRetention { mode, period_ms }),
-            ));
+            let default = parse_mode(&mode).map(|mode| DefaultRetention { mode, period_ms });
+            return Ok(Some(Versioning::Locking(default)));
         }
 
-        let versioning: Configuration = self.get("?versioning=").await?.unwrap_or_default();
-        Ok(match versioning.status.as_str() {
+        let configuration = self.get::<Configuration>("?versioning=").await?;
+        Ok(configuration.map(|found| match found.status.as_str() {
             "Enabled" => Versioning::Enabled,
             "Suspended" => Versioning::Suspended,
             _ => Versioning::Off,
-        })
+        }))
     }
 
-    pub(crate) async fn count_noncurrent(&self, prefix: &str) -> Result<u64> {
+    /// Returns `None` if the key may not list versions.
+    pub(crate) async fn count_noncurrent(&self, prefix: &str) -> Result<Option<u64>> {
         let parameter =
             |name, value: &str| format!("&{name}={}", utf8_percent_encode(value, IN_QUERY));
         let first = format!("?versions={}", parameter("prefix", prefix));
@@ -239,7 +264,10 @@ impl Service {
         let mut count = 0;
         let mut target = first.clone();
         loop {
-            let page: VersionPage = self.get(&target).await?.unwrap_or_default();
+            let Some(page) = self.get::<VersionPage>(&target).await? else {
+                return Ok(None);
+            };
+
             let mut next = first.clone();
             let mut is_truncated = false;
             for item in page.items {
@@ -255,9 +283,55 @@ impl Service {
             }
 
             if !is_truncated || next == target || next == first {
-                return Ok(count);
+                return Ok(Some(count));
             }
             target = next;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    /// Asks a service that responds with these statuses, in order, for a bucket's versioning.
+    async fn versioning(statuses: &[u16]) -> Option<Versioning> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let serving = async {
+            for status in statuses {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut request = Vec::new();
+                while !request.ends_with(b"\r\n\r\n") {
+                    request.push(stream.read_u8().await.unwrap());
+                }
+
+                let body = "<C><Status>Enabled</Status></C>";
+                let response = format!("HTTP/1.1 {status} X\r\nconnection: close\r\n\r\n{body}");
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        };
+
+        let builder = AmazonS3Builder::new()
+            .with_bucket_name("b")
+            .with_endpoint(&endpoint)
+            .with_access_key_id("key")
+            .with_secret_access_key("secret");
+        let store = builder.clone().build().unwrap();
+        let service = Service::new(&builder, &store, Some(&endpoint), "b").unwrap();
+        let asking = async { service.versioning().await.unwrap() };
+        tokio::join!(asking, serving).0
+    }
+
+    #[tokio::test]
+    async fn busy_service_is_retried_and_a_denial_is_no_answer() {
+        assert_eq!(
+            versioning(&[503, 404, 429, 200]).await,
+            Some(Versioning::Enabled)
+        );
+        assert_eq!(versioning(&[501, 501]).await, Some(Versioning::Off));
+        assert_eq!(versioning(&[404, 403]).await, None);
     }
 }

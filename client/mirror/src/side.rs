@@ -79,7 +79,7 @@ impl Side {
         }
     }
 
-    pub(crate) async fn unreconciled_before_ms(&self, mirror: &str) -> Result<u64> {
+    pub(crate) async fn unreconciled_before_ms(&self, mirror: Option<&str>) -> Result<u64> {
         match &self.store {
             Store::Cluster(side) => side.unreconciled_before_ms(mirror).await,
             Store::S3(_) => Ok(0),
@@ -105,18 +105,18 @@ impl Side {
     pub(crate) async fn is_protected(&self, status: &Status) -> bool {
         match &self.store {
             Store::Cluster(_) => status.settings.versioning.protects(&status.settings.rules),
-            Store::S3(side) => side
-                .service
-                .versioning()
-                .await
-                .is_ok_and(|versioning| versioning.protects(&Default::default())),
+            Store::S3(side) => matches!(
+                side.service.versioning().await,
+                Ok(Some(versioning)) if versioning.protects(&Default::default())
+            ),
         }
     }
 
-    pub(crate) async fn count_unreadable_versions(&self, status: &Status) -> Result<u64> {
+    /// Counts the noncurrent versions that a mirror cannot read. `None` if the key may not ask.
+    pub(crate) async fn count_unreadable_versions(&self) -> Result<Option<u64>> {
         match &self.store {
-            Store::Cluster(_) => Ok(0),
-            Store::S3(side) => side.count_foreign_versions(status).await,
+            Store::S3(side) if !side.is_mirror() => side.count_foreign_versions().await,
+            _ => Ok(Some(0)),
         }
     }
 

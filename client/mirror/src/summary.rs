@@ -5,7 +5,7 @@ use serde::Serialize;
 use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 
-const MAX_LISTED_FAILURES: usize = 1000;
+const MAX_LISTED: usize = 1000;
 
 /// The result of one pass of a mirror.
 #[derive(Debug, Default, Serialize, JsonSchema)]
@@ -25,10 +25,16 @@ pub struct MirrorSummary {
     pub updated: u64,
     /// Number of objects that were left alone, because the destination has newer data.
     pub newer: u64,
+    /// Number of those that the source may have forgotten in a metadata restore.
+    pub forgotten: u64,
+    /// The first 1,000 objects that are newer in the destination, unless they count as failed.
+    pub kept: Vec<String>,
     /// What the destination did not get.
     pub omitted: Omissions,
     /// Whether the source locks its new objects, and the destination does not.
     pub is_unprotected: bool,
+    /// Whether an S3 service has refused to show the source's versions, versioning or Object Lock.
+    pub has_unknown_history: bool,
     /// Number of objects that failed.
     pub failed: u64,
     /// The first 1,000 of them.
@@ -56,11 +62,15 @@ impl std::ops::AddAssign for MirrorSummary {
         self.skipped += other.skipped;
         self.updated += other.updated;
         self.newer += other.newer;
+        self.forgotten += other.forgotten;
+        self.kept.extend(other.kept);
+        self.kept.truncate(MAX_LISTED);
         self.omitted += other.omitted;
         self.is_unprotected |= other.is_unprotected;
+        self.has_unknown_history |= other.has_unknown_history;
         self.failed += other.failed;
         self.failures.extend(other.failures);
-        self.failures.truncate(MAX_LISTED_FAILURES);
+        self.failures.truncate(MAX_LISTED);
     }
 }
 
@@ -72,7 +82,7 @@ impl MirrorSummary {
             code: why.code(),
             reason: why.to_string(),
         });
-        self.failures.truncate(MAX_LISTED_FAILURES);
+        self.failures.truncate(MAX_LISTED);
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 use wmall_proto::durability::Promised;
-use wmall_proto::grade::Grade;
+use wmall_proto::grade::{Grade, GradesOf};
 use wmall_proto::rpc::{Ack, Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, PoolId, RpcError};
 use wmall_tasks::SpawnBoxed;
@@ -21,45 +21,81 @@ use crate::verify::all_chunks;
 /// Number of chunks checked concurrently.
 const PARALLEL: usize = 8;
 
+/// Where a file has lost chunks. Internal and unstable.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Damage {
+    pub damaged_pools: Vec<PoolId>,
+    pub intact_pools: Vec<PoolId>,
+    /// Whether each chunk is intact in at least one pool.
+    pub is_readable: bool,
+}
+
 impl Client {
-    /// Returns the pools in which a file has lost chunks, and its other pools.
+    /// Finds the pools in which a file has lost chunks.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub async fn pools_by_damage(
-        &self,
-        file: FileId,
-    ) -> Result<(Vec<PoolId>, Vec<PoolId>), ClientError> {
+    pub async fn damage(&self, file: FileId) -> Result<Damage, ClientError> {
         let page = self.inner.file_page(file, 0).await?;
         let pools = page.record.pools.clone();
+        let page_length = page.chunks.len().max(1);
         let (manifest, _) = self.complete_manifest(page, None).await?;
-        let chunks = Vec::from_iter(all_chunks(&manifest));
 
-        let mut damaged = Vec::new();
-        for (chunk, length) in chunks {
-            let QueryReply::Chunk(views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
-                return Err(unexpected().into());
-            };
-            for view in views {
-                if view.grade != Grade::Lost
-                    || !pools.contains(&view.pool)
-                    || damaged.contains(&view.pool)
-                {
-                    continue;
-                }
-                // A repaired chunk is graded as lost until its whole placement group is complete.
-                match self
-                    .inner
-                    .check_chunk(view.pool, chunk, length, Ack::Quorum)
-                    .await
-                {
-                    Err(error) if error.code == ErrorCode::TooFewReceipts => {
-                        damaged.push(view.pool)
-                    }
-                    checked => checked?,
-                }
+        // One query grades a page of chunks. The manifest's blocks follow the last page.
+        let mut content = Vec::from_iter(all_chunks(&manifest));
+        let mut suspects = content.split_off(manifest.chunks().len());
+        for (number, page) in content.chunks(page_length).enumerate() {
+            let first = (number * page_length) as u64;
+            let grades = self.grades(GradesOf::File { id: file, first }).await?;
+            if grades.now.lost > 0 {
+                suspects.extend_from_slice(page);
             }
         }
-        Ok(pools.into_iter().partition(|pool| damaged.contains(pool)))
+
+        let mut damaged = BTreeSet::new();
+        let mut is_readable = true;
+        for (chunk, length) in suspects {
+            let lost_in = self.pools_without(&pools, chunk, length).await?;
+            is_readable &= lost_in.len() < pools.len();
+            damaged.extend(lost_in);
+            if !is_readable {
+                break;
+            }
+        }
+
+        let (damaged_pools, intact_pools) = pools.iter().partition(|pool| damaged.contains(*pool));
+        Ok(Damage {
+            damaged_pools,
+            intact_pools,
+            is_readable,
+        })
+    }
+
+    /// Returns those of `pools` that have lost a chunk.
+    async fn pools_without(
+        &self,
+        pools: &[PoolId],
+        chunk: (ChunkId, Origin),
+        length: u32,
+    ) -> Result<Vec<PoolId>, ClientError> {
+        let QueryReply::Chunk(mut views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
+            return Err(unexpected().into());
+        };
+        views.retain(|view| view.grade == Grade::Lost && pools.contains(&view.pool));
+
+        let mut lost_in = Vec::new();
+        for view in views {
+            // A repaired chunk is graded as lost until its whole placement group is complete.
+            match self
+                .inner
+                .check_chunk(view.pool, chunk, length, Ack::Quorum)
+                .await
+            {
+                Err(error) if error.code == ErrorCode::TooFewReceipts => lost_in.push(view.pool),
+                checked => checked?,
+            }
+        }
+        Ok(lost_in)
     }
 
     /// Checks that each chunk of a file is on as many disks as an upload with `ack` requires. Each disk signs

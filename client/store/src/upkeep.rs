@@ -1,10 +1,11 @@
 //! Moves between pools, lifecycle rules and the reports of mirrors. They require feature level 7, and can fail with the
 //! [common errors](Client#errors).
 
+use wmall_proto::copies::mirror_name;
 use wmall_proto::health::{MirrorReport, Upkeep};
 use wmall_proto::lifecycle::{Cursor, LifecycleRule, MovePlan, MoveRequest, RulePlan};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UpkeepCommand, UserCommand};
-use wmall_proto::{BucketName, ErrorCode, PoolName};
+use wmall_proto::{BucketName, ErrorCode, FileId, PoolName};
 
 use crate::error::ClientError;
 use crate::store::{Client, unexpected};
@@ -93,14 +94,31 @@ impl Client {
         Ok(Some(plan))
     }
 
-    /// Returns the time before which a bucket may have forgotten writes that this user's mirror has.
-    /// It is 0 once that mirror has completed a later pass.
+    /// Returns the files without a name that are in their undelete period, each with its end.
+    /// Metadata nodes of an earlier release list none.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn removed_files(&self) -> Result<Vec<(FileId, u64)>, ClientError> {
+        let mut files = Vec::new();
+        let mut next = Some(Cursor::default());
+        while let Some(cursor) = next
+            && let Some(QueryReply::RemovedFiles(page, after)) =
+                self.read_if_known(Query::RemovedFiles(cursor)).await?
+        {
+            files.extend(page);
+            next = after;
+        }
+        Ok(files)
+    }
+
+    /// Returns the time before which a bucket may have forgotten writes. It is 0 once this user's
+    /// `mirror` has completed a later pass.
     /// Internal and unstable.
     #[doc(hidden)]
     pub async fn unreconciled_before_ms(
         &self,
         bucket: BucketName,
-        mirror: &str,
+        mirror: Option<&str>,
     ) -> Result<u64, ClientError> {
         let Some(QueryReply::MirrorCoverage(coverage)) =
             self.read_if_known(Query::MirrorCoverage(bucket)).await?
@@ -108,11 +126,9 @@ impl Client {
             return Ok(0);
         };
 
-        let name =
-            wmall_proto::copies::mirror_name(&self.inner.endpoint.peer().actor().name, mirror);
-        let complete_ms = coverage
-            .passes
-            .get(&name)
+        let user = self.inner.endpoint.peer().actor().name;
+        let complete_ms = mirror
+            .and_then(|mirror| coverage.passes.get(&mirror_name(&user, mirror)))
             .map_or(0, |times| times.complete_ms);
         Ok(if complete_ms < coverage.continuous_since_ms {
             coverage.continuous_since_ms

@@ -1,4 +1,4 @@
-//! Rewrites a file that is lost in one pool from its copy in another, while this member leads.
+//! Rewrites the chunks that one pool has lost from their copies in another, while this member leads.
 //!
 //! Data nodes backfill only within a pool. A second copy exists if another bucket has the same
 //! content, or if a user has uploaded a moved object again.
@@ -63,12 +63,12 @@ async fn pass(reencoder: &Reencoder) -> Result<(), ClientError> {
 }
 
 async fn heal(client: &Client, file: FileId) -> Result<(), ClientError> {
-    let (damaged, intact) = client.pools_by_damage(file).await?;
-    if intact.is_empty() {
+    let damage = client.damage(file).await?;
+    if !damage.is_readable {
         return Ok(());
     }
 
-    for pool in damaged {
+    for pool in damage.damaged_pools {
         let mut download = client.get(&Source::File(file), None).await?;
         let chunk_size = download.manifest().chunk_size();
         let mut writer = client.repair_writer(file, chunk_size, pool, None).await?;

@@ -148,11 +148,11 @@ impl Mover {
 
     fn wanted(&self) -> Result<BTreeMap<Task, (Work, Cursor)>, StoreError> {
         let mut all = BTreeMap::new();
+        let awaits_review = self.state.counters().1.deletion_held;
         if !crate::raft::is_leader(&self.raft)
             || self.clock.is_pending()
             || self.state.is_indexing()?
-// After a restore, jobs and rules wait for the operator's review.
-|| self.state.counters().1.deletion_held
+            || awaits_review
         {
             return Ok(all);
         }
@@ -271,7 +271,13 @@ impl Mover {
                     .awaited_mirror(&task.bucket, &page.expired)
                     .map_err(RpcError::internal)?
                 {
-                    self.reports.stall(task, format!("expiry waits for a complete pass of the mirror {mirror}; start it, or retire it with the option --forget"));
+                    let reason = format!(
+                        "expiry waits for a complete pass of the mirror {mirror}; \
+                         run it with --watch or --max-lag, or retire it with \
+                         `wmall mirror --forget {}`",
+                        task.bucket
+                    );
+                    self.reports.stall(task, reason);
                     pass = Pass::Failed;
                 }
                 self.proposer

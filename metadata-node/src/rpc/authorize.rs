@@ -150,7 +150,10 @@ fn of_query(query: &Query) -> Need<'_> {
         Query::Sharing(bucket)
         | Query::RulePlan(bucket, ..)
         | Query::Document(bucket, Document::Policy) => Need::Bucket(Some(bucket), Access::Admin),
-        Query::DryRun(_) | Query::MovePlan(..) | Query::ImportedKeys(_) => Need::Operator,
+        Query::DryRun(_)
+        | Query::MovePlan(..)
+        | Query::ImportedKeys(_)
+        | Query::RemovedFiles(_) => Need::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
         | Query::Delimited { bucket, .. }

@@ -77,7 +77,7 @@ impl Service {
             }
             Operation::Mute { code, for_ms } => Operate::Mute {
                 code,
-                until_ms: until(self.clock.now_ms(), for_ms)?,
+                until_ms: until(self.clock.date_ms(), for_ms)?,
             },
             Operation::Forget(place) => Operate::Forget {
                 what: place.to_string(),
@@ -192,7 +192,7 @@ impl Service {
         if !topology.nodes.contains_key(&node) {
             return Err(RpcError::unknown_node(&node));
         }
-        let until_ms = until(self.clock.now_ms(), for_ms)?;
+        let until_ms = until(self.clock.date_ms(), for_ms)?;
         if until_ms.is_some() && !force {
             let view = self
                 .status

@@ -85,9 +85,18 @@ impl Upkeep {
                 span(self.lag_ms(mirror))
             )
         });
-        [
-finding(UPKEEP_CODES[0], "resolve that cause; the leader retries, and the objects stay where they are", stalled.collect()),
-finding(UPKEEP_CODES[1], "start `wmall mirror`, or read its errors; if it is retired, run `wmall mirror --forget BUCKET`", behind.collect()),
-].into_iter().flatten().collect()
+
+        let stalled = finding(
+            UPKEEP_CODES[0],
+            "resolve that cause; the leader retries, and the objects stay where they are",
+            stalled.collect(),
+        );
+        let behind = finding(
+            UPKEEP_CODES[1],
+            "start `wmall mirror`, or read its errors; \
+             if it is retired, run `wmall mirror --forget BUCKET`",
+            behind.collect(),
+        );
+        stalled.into_iter().chain(behind).collect()
     }
 }

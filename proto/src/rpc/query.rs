@@ -247,6 +247,10 @@ pub enum Query {
     /// Internal and unstable.
     #[doc(hidden)]
     MirrorCoverage(BucketName),
+    /// The next files without a name that are in their undelete period.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    RemovedFiles(Cursor),
 }
 
 /// Response to a [`Query`].
@@ -387,4 +391,8 @@ pub enum QueryReply {
     /// Internal and unstable.
     #[doc(hidden)]
     MirrorCoverage(crate::copies::MirrorCoverage),
+    /// Each file with the time at which it expires.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    RemovedFiles(Vec<(FileId, u64)>, Option<Cursor>),
 }

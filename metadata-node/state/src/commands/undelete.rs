@@ -24,7 +24,11 @@ impl Context<'_> {
         let current = keys::object(bucket, name);
         if self.txn.get::<ObjectRecord>(&current)?.is_some() {
             let reason = format!("object {bucket}/{name} already exists; remove it first");
-            return Err(RpcError::new(ErrorCode::AlreadyExists, reason).into());
+            let hint = "to undo an overwrite, note the earlier version in `wmall ls --removed`, \
+                        and pass it to --former after the removal";
+            return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
+                .hint(hint)
+                .into());
         }
 
         let missing = || {

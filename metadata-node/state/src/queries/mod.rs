@@ -229,6 +229,7 @@ impl State {
             Query::AllEvents { first, limit } => self.events(*first, *limit, |_| true),
             Query::VersionRecords(listing) => self.version_records(&derived.topology, listing),
             Query::MirrorCoverage(bucket) => self.mirror_coverage(&derived.counters, bucket),
+            Query::RemovedFiles(cursor) => self.removed_files(cursor),
             Query::Lifecycle(bucket) => self.lifecycle(bucket).map(QueryReply::Lifecycle),
             Query::ImportedKeys(after) => self.imported_keys(after.as_ref()),
             Query::AccessHeld => Ok(QueryReply::AccessHeld(self.is_access_held()?)),

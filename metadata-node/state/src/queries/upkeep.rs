@@ -19,7 +19,7 @@ use wmall_proto::rpc::QueryReply;
 use wmall_proto::{BucketName, FileId, ObjectName, PoolId};
 
 use super::{MAX_LISTING, QueryError, object_entry};
-use crate::command::Item;
+use crate::command::{Due, Item};
 use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
 use crate::history::HistoryEntry;
 use crate::lists::StoredFile;
@@ -338,6 +338,21 @@ impl State {
             }
         }
         Ok(QueryReply::RulePlan(plan, next))
+    }
+
+    pub(super) fn removed_files(&self, cursor: &Cursor) -> Result<QueryReply, QueryError> {
+        let after = Some(&cursor.0[..]).filter(|after| !after.is_empty());
+        let (mut pairs, more) = self.page(keys::DUE, after, MAX_LISTING)?;
+
+        let mut files = Vec::new();
+        for (key, _) in &pairs {
+            if let Some((due_ms, Due::Pin(file))) = keys::parse_due(key) {
+                files.push((file, due_ms));
+            }
+        }
+
+        let next = pairs.pop().filter(|_| more).map(|(key, _)| Cursor(key));
+        Ok(QueryReply::RemovedFiles(files, next))
     }
 
     /// Returns the name of a monitored mirror that may lack one of these items, which therefore

@@ -14,7 +14,7 @@ use wmall_proto::versions::Versioning;
 use crate::cmd::context::Context;
 use crate::cmd::render::{describe_effect, show_versioning};
 use crate::exit::Failure;
-use crate::output::table;
+use crate::output::{table, time};
 
 pub(super) const WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks, lifecycle rules, jobs and, below feature level 7, \
     revocations are as in the snapshot; review them with `wmall meta review`, and repeat later changes";
@@ -32,7 +32,8 @@ pub(crate) struct Restored {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Reviewed {
     /// `revoked`, `user`, `access key`, `read grants`, `bucket`, `right`, `versioning`, `cors`,
-    /// `readers`, `rule`, `removed`, `job` or `mirror`.
+    /// `access block`, `readers`, `locks`, `rule`, `removed`, `removed file`, `uploads`, `job` or
+    /// `mirror`.
     kind: &'static str,
     name: String,
     state: String,
@@ -91,9 +92,25 @@ impl Review<'_> {
             RETAIN_FOREVER_MS => "forever".into(),
             ms => wmall_proto::health::span(ms),
         };
-        self.add("bucket", name, format!("{access}, retention {retention}"));
+        let undelete = wmall_proto::health::span(bucket.rules.undelete_ms);
+        self.add(
+            "bucket",
+            name,
+            format!("{access}, retention {retention}, undelete period {undelete}"),
+        );
 
-        for right in self.store.sharing(name.clone()).await?.rights {
+        let sharing = self.store.sharing(name.clone()).await?;
+        if is_public || !sharing.rights.is_empty() {
+            let block = sharing.block.unwrap_or_default();
+            let state = match (block.ignores_public, block.ignores_rights) {
+                (true, true) => "blocks public reads and rights for anyone",
+                (true, false) => "blocks only public reads",
+                (false, true) => "blocks only rights for anyone",
+                (false, false) => "blocks no existing access",
+            };
+            self.add("access block", name, state);
+        }
+        for right in sharing.rights {
             self.add("right", name, right);
         }
         if self
@@ -116,9 +133,31 @@ impl Review<'_> {
 
     async fn add_removals(&mut self, bucket: &Bucket) -> Result<(), Failure> {
         let name = &bucket.name;
-        match self.store.versioning(name.clone()).await? {
-            Versioning::Off => {}
-            versioning => self.add("versioning", name, show_versioning(versioning)),
+        let versioning = self.store.versioning(name.clone()).await?;
+        if versioning != Versioning::Off {
+            self.add("versioning", name, show_versioning(versioning));
+        }
+        if matches!(versioning, Versioning::Locking(_)) {
+            self.add(
+                "locks",
+                name,
+                "legal holds and retentions that were set after the backup are gone",
+            );
+        }
+
+        if self.level >= GATEWAYS {
+            let (uploads, more) = self
+                .store
+                .multiparts(name.clone(), String::new(), None)
+                .await?;
+            if !uploads.is_empty() {
+                let over = if more { "over " } else { "" };
+                let state = format!(
+                    "{over}{} unfinished, which expire with their parts",
+                    uploads.len()
+                );
+                self.add("uploads", name, state);
+            }
         }
         if bucket.trash > 0 {
             self.add(
@@ -145,6 +184,13 @@ impl Review<'_> {
     }
 
     async fn add_background_work(&mut self) -> Result<(), Failure> {
+        for (file, due_ms) in self.store.removed_files().await? {
+            let state = format!(
+                "has no name, and expires at {} unless it is undeleted",
+                time(due_ms)
+            );
+            self.add("removed file", file, state);
+        }
         for job in self.store.jobs().await?.into_iter().map(|view| view.job) {
             if !job.state.has_ended() {
                 self.add(
@@ -193,7 +239,8 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     if dry_run {
         context.confirm(
             "correct these with `wmall node revoke`, `user set`, `key rm`, `bucket set`, `bucket rights`, \
-             `bucket lifecycle` and `job cancel`; copy newer objects back with `wmall mirror COPY BUCKET --if-newer keep`",
+             `bucket lifecycle` and `job cancel`; copy newer objects back with `wmall mirror COPY BUCKET --if-newer keep`, \
+             and from the directories that `sync` downloads to",
         );
     } else if level >= GUARDED_RESTORES {
         store.allow_access().await?;

@@ -277,8 +277,15 @@ async fn set_rule(
     store.set_rule(bucket.clone(), rule.clone()).await?;
     context.confirm(format!("set rule {} of bucket {bucket}: {effect}", rule.id));
 
+    let mirrors = store.upkeep().await?.mirrors;
+    if rule.action == Action::Expire && mirrors.iter().any(|mirror| mirror.bucket == bucket) {
+        context.confirm("note: an object expires only after the bucket's mirrors have copied it");
+    }
     if rule.age_ms(&store.bucket(bucket).await?.rules) > rule.objects.older_than_ms {
-        context.confirm("note: the bucket's retention is longer, and no object expires before its retention ends");
+        context.confirm(
+            "note: the bucket's retention is longer, \
+             and no object expires before its retention ends",
+        );
     }
     Ok(())
 }

@@ -58,6 +58,9 @@ pub(crate) struct MirrorArgs {
     /// Remove nothing if more objects than this would be removed in one pass.
     #[arg(long, default_value_t = 100, value_name = "N", requires = "delete")]
     max_delete: usize,
+    /// With --delete, also delete the versions that SOURCE lacks from a versioned bucket of a cluster.
+    #[arg(long, requires = "delete")]
+    delete_versions: bool,
     /// Also read the existing copies, and replace those whose content is wrong.
     #[arg(long)]
     verify: bool,
@@ -123,6 +126,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
     }
     let mut options = MirrorOptions::default();
     options.max_delete = args.delete.then_some(args.max_delete);
+    options.delete_versions = args.delete_versions;
     options.verify = args.verify;
     options.repair = args.repair;
     options.if_newer = match args.if_newer {
@@ -171,20 +175,22 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         return shown;
     }
     loop {
+        let has_failed = shown.is_err();
         if let Err(failure) = shown {
             let _ = failure.report(context.format);
         }
+
         tokio::time::sleep(args.interval.max(MIN_INTERVAL)).await;
         shown = match mirror.pass().await {
-            Ok(summary)
-                if summary.copied + summary.updated + summary.removed + summary.failed == 0 =>
-            {
-                Ok(())
-            }
+            Ok(summary) if is_uneventful(&summary) && !has_failed => Ok(()),
             Ok(summary) => show(context, &summary, &args),
             Err(error) => Err(error.into()),
         };
     }
+}
+
+fn is_uneventful(summary: &MirrorSummary) -> bool {
+    summary.copied + summary.updated + summary.removed + summary.newer + summary.failed == 0
 }
 
 async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &MirrorArgs) -> Outcome {
@@ -217,7 +223,11 @@ fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcom
         .failures
         .iter()
         .map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n");
-    let failures = String::from_iter(failures);
+    let kept = summary
+        .kept
+        .iter()
+        .map(|name| printable(name) + ": kept, because DEST has newer data\n");
+    let details = String::from_iter(failures.chain(kept));
     let mut rest =
         format!("{unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed");
     for (count, what) in [
@@ -229,18 +239,36 @@ fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcom
         }
     }
     context.format.print(summary, |_| {
-        format!("{failures}{note}{copied} copied ({size}), {rest}")
+        format!("{details}{note}{copied} copied ({size}), {rest}")
     })?;
     warn_of_omissions(summary);
     if *failed == 0 {
         return Ok(());
     }
 
-    let hint = match summary.newer {
-0 => "fix the causes above, and the next pass retries; `--verify` on the mirror that wrote a damaged copy repairs it".into(),
-_ => format!("copy the newer data back with `{}`, or choose with the option --if-newer", copy_back(args)),
-};
-    Err(Failure::check("incomplete", format!("{failed} object(s) failed")).hint(hint))
+    Err(
+        Failure::check("incomplete", format!("{failed} object(s) failed"))
+            .hint(remedy(summary, args)),
+    )
+}
+
+fn remedy(summary: &MirrorSummary, args: &MirrorArgs) -> String {
+    if summary.newer == 0 || !matches!(args.if_newer, IfNewerArg::Fail) {
+        return "fix the causes above, and the next pass retries; \
+                `--verify` on the mirror that wrote a damaged copy repairs it"
+            .into();
+    }
+
+    // Newer data may also be a bad write. Copying that back would replace the only good copy.
+    if summary.forgotten < summary.newer {
+        return "choose which data stays: `--if-newer keep` keeps the newer data of DEST, \
+                and `--if-newer replace` replaces it with the older data of SOURCE"
+            .into();
+    }
+    format!(
+        "copy what SOURCE has forgotten back with `{}`, or give it up with `--if-newer replace`",
+        copy_back(args)
+    )
 }
 
 /// Returns the command that mirrors in the other direction, and loses nothing.
@@ -283,13 +311,20 @@ fn warn_of_omissions(summary: &MirrorSummary) {
         ),
         (
             omitted.removals,
-            "version(s) that SOURCE lacks stay current or locked in DEST",
+            "version(s) that SOURCE lacks stay current or locked in DEST; `--if-newer replace` makes those of SOURCE current",
         ),
     ];
     for (count, what) in kinds.into_iter().filter(|(count, _)| *count > 0) {
         eprintln!("warning: {count} {what}");
     }
 
+    if summary.has_unknown_history {
+        eprintln!(
+            "warning: SOURCE does not show its versions and locks, so DEST may lack them; allow \
+             s3:GetBucketVersioning, s3:GetBucketObjectLockConfiguration, s3:ListBucketVersions, \
+             s3:GetObjectRetention and s3:GetObjectLegalHold"
+        );
+    }
     if summary.is_unprotected {
         eprintln!(
             "warning: SOURCE locks its objects, but DEST shows no default retention, so copies may be deletable"

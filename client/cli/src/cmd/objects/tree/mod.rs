@@ -266,11 +266,6 @@ async fn pass(
     direction: Direction,
     delete: Option<Limit>,
 ) -> Result<(), Failure> {
-    let follows_source = delete.is_some() || job.matches.is_some();
-    if direction == Direction::Download && follows_source && !job.dry_run {
-        job.client.check_reviewed().await?;
-    }
-
     job.check_markers(direction).await?;
     let planned = if delete.is_some() {
         Removals::plan(job, direction).await?

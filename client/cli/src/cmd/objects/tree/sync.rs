@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use wmall_client::PutOptions;
 
 use super::filter::Filter;
-use super::job::{Job, Matches, Remote};
+use super::job::{Job, Matches, Remote, Workers};
 use super::removals::Limit;
 use super::report::Report;
 use super::{Direction, check_source, pass, run, run_once, upload_job};
@@ -115,9 +115,22 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
         .await;
     }
     run_once(context, &job, async |workers| {
-        pass(&job, workers, direction, delete).await
+        reviewed_pass(&job, workers, direction, delete).await
     })
     .await
+}
+
+/// Makes a pass, unless it could replace files with the older content of a restored cluster.
+async fn reviewed_pass(
+    job: &Arc<Job>,
+    workers: &mut Workers,
+    direction: Direction,
+    delete: Option<Limit>,
+) -> Result<(), Failure> {
+    if direction == Direction::Download && !job.dry_run {
+        job.client.check_reviewed().await?;
+    }
+    pass(job, workers, direction, delete).await
 }
 
 /// Decides which argument is the directory: the one that cannot be `BUCKET/PREFIX/`, or else, if
@@ -175,7 +188,7 @@ async fn watch(
             if direction == Direction::Upload {
                 check_source(&job.directory)?;
             }
-            pass(job, workers, direction, delete).await
+            reviewed_pass(job, workers, direction, delete).await
         })
         .await?;
         if summary.has_changes() || failures.as_ref() != Some(&summary.problems()) {

@@ -1,0 +1,187 @@
+//! Checks the plans for all pairs of short histories.
+
+use super::*;
+use crate::object::Object;
+
+/// The versions that were written at the milliseconds of the set bits. Every third is a marker.
+fn history(bits: u32) -> Vec<Version> {
+    let version = |ms: u64| Version {
+        origin: ms * 1000,
+        object: (!ms.is_multiple_of(3)).then_some(Object {
+            size: ms,
+            cid: None,
+            chunk_size: 0,
+            attributes: None,
+            s3_etag: None,
+            s3_path: None,
+        }),
+        ..Version::default()
+    };
+    (1..=6)
+        .rev()
+        .filter(|ms| bits & (1 << (ms - 1)) != 0)
+        .map(version)
+        .collect()
+}
+
+fn after_pass(rules: &Rules, originals: &[Version], mut copies: Vec<Version>) -> Vec<Version> {
+    let Plan {
+        changes, removals, ..
+    } = plan(rules, originals, &copies, 0);
+    let has_history = rules.destination.has_history;
+
+    for change in changes.into_iter().chain(removals) {
+        match change {
+            Change::Add(version, _) if has_history => copies.push(version),
+            Change::Add(version, _) => copies = vec![version],
+            Change::Remove(version) if has_history => copies.push(Version {
+                origin: version.origin + 1,
+                ..Version::default()
+            }),
+            Change::Delete(version) | Change::Remove(version) => {
+                copies.retain(|copy| *copy != version)
+            }
+            Change::Relabel(..) => {}
+        }
+    }
+
+    copies.sort_by_key(|copy| std::cmp::Reverse(copy.origin));
+    copies
+}
+
+fn rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> Rules {
+    let side = Status {
+        has_history,
+        ..Status::default()
+    };
+    Rules {
+        source: side.clone(),
+        destination: side,
+        deletes,
+        deletes_versions: deletes,
+        knows_restores: true,
+        unreconciled_before_ms,
+        ..Rules::default()
+    }
+}
+
+fn all_pairs() -> impl Iterator<Item = (Vec<Version>, Vec<Version>)> {
+    (0..1 << 12).map(|bits| (history(bits), history(bits >> 6)))
+}
+
+fn has_all_content(after: &[Version], before: &[Version]) -> bool {
+    before
+        .iter()
+        .all(|version| version.object.is_none() || after.contains(version))
+}
+
+fn content(history: &[Version]) -> Option<&Object> {
+    history.first()?.object.as_ref()
+}
+
+#[test]
+fn one_deleting_pass_makes_histories_equal() {
+    for (originals, copies) in all_pairs() {
+        assert_eq!(
+            after_pass(&rules(true, true, 0), &originals, copies),
+            originals
+        );
+    }
+}
+
+#[test]
+fn delete_alone_follows_the_source_and_keeps_all_versions() {
+    let rules = Rules {
+        deletes_versions: false,
+        ..rules(true, true, 0)
+    };
+    for (originals, copies) in all_pairs() {
+        // Removing a marker can uncover a surplus version, which the second pass covers.
+        let first = after_pass(&rules, &originals, copies.clone());
+        let second = after_pass(&rules, &originals, first);
+
+        assert_eq!(content(&second), content(&originals));
+        assert!(has_all_content(&second, &copies));
+        assert_eq!(after_pass(&rules, &originals, second.clone()), second);
+    }
+}
+
+#[test]
+fn no_content_is_lost_without_delete_or_after_a_restore() {
+    for (originals, copies) in all_pairs() {
+        for rules in [rules(true, false, 0), rules(true, true, 7)] {
+            let after = after_pass(&rules, &originals, copies.clone());
+            assert!(has_all_content(&after, &originals) && has_all_content(&after, &copies));
+        }
+    }
+}
+
+#[test]
+fn restored_source_hides_no_current_copy() {
+    for (originals, copies) in all_pairs().filter(|(_, copies)| content(copies).is_some()) {
+        let after = after_pass(&rules(true, true, 7), &originals, copies);
+        assert!(content(&after).is_some());
+    }
+}
+
+#[test]
+fn restored_source_keeps_later_delete_markers() {
+    for deletes in [false, true] {
+        assert_eq!(
+            after_pass(&rules(true, deletes, 7), &history(0b001), history(0b101)),
+            history(0b101)
+        );
+    }
+}
+
+#[test]
+fn copying_back_removes_only_markers_from_before_the_restore() {
+    for (revived_before_ms, expected) in [(2, 0b101), (7, 0b001)] {
+        let rules = Rules {
+            if_newer: IfNewer::Keep,
+            revived_before_ms,
+            ..rules(true, false, 0)
+        };
+        assert_eq!(
+            after_pass(&rules, &history(0b001), history(0b101)),
+            history(expected)
+        );
+    }
+}
+
+#[test]
+fn undated_copy_is_newer_only_after_a_restore() {
+    let copies = [Version {
+        is_undated: true,
+        ..history(2).remove(0)
+    }];
+    for (restored_ms, conflict) in [(0, None), (7, Some(Conflict::Forgotten))] {
+        let rules = rules(false, false, restored_ms);
+        assert_eq!(plan(&rules, &history(1), &copies, 0).conflict, conflict);
+    }
+}
+
+#[test]
+fn older_object_replaces_newer_one_only_on_request() {
+    let older = history(0b01);
+    let newer = history(0b10);
+    for (has_history, deletes_versions) in [(false, false), (true, false), (true, true)] {
+        let mut rules = Rules {
+            knows_restores: false,
+            deletes_versions,
+            ..rules(has_history, true, 0)
+        };
+        for if_newer in [IfNewer::Fail, IfNewer::Keep] {
+            rules.if_newer = if_newer;
+            assert_eq!(
+                plan(&rules, &older, &newer, 0).conflict,
+                Some(Conflict::Newer)
+            );
+            assert_eq!(after_pass(&rules, &older, newer.clone())[0], newer[0]);
+        }
+
+        rules.if_newer = IfNewer::Replace;
+        let after = after_pass(&rules, &older, newer.clone());
+        assert_eq!(content(&after), content(&older));
+    }
+}
