@@ -269,6 +269,11 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
         }
         DevnetCommand::Down { dir } => Ok(Devnet::open(&dir, &binary()?)?.down()?),
         DevnetCommand::Demo { files } => {
+            if let Some(path) = files.iter().find(|path| !path.is_file()) {
+                let reason = format!("{} is not a file", path.display());
+                return Err(Failure::usage(reason).hint("name the files of a directory with DIR/*"));
+            }
+
             let folder = std::env::temp_dir().join(format!("wmall-demo-{}", std::process::id()));
             let mut say = |text: &str| {
                 let _ = line(text);
