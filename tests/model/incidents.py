@@ -31,6 +31,16 @@ def outage(world, rng):
 
     settle(world)
     put(world, rng, world.buckets["locked"])
+    check_maintenance_is_not_backdated(world)
+
+
+def check_maintenance_is_not_backdated(world):
+    node = world.cluster.named("data")[0]
+    earliest_end_ms = (time.time() + 3600) * 1000
+    world.cluster.run(f"node maintenance {node} --for 1h --force")
+    [end_ms] = [one["maintenance_until_ms"] for one in world.cluster.json("node ls") if one["name"] == node]
+    world.cluster.run(f"node maintenance {node} --end")
+    expect(end_ms >= earliest_end_ms - 1, "a period never starts early", f"maintenance ends at {end_ms}")
 
 
 @incident(is_portable=True)

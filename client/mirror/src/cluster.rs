@@ -148,6 +148,7 @@ impl ClusterBucket {
             has_history: keeps_origins && settings.versioning.is_enabled(),
             stores_locks: matches!(settings.versioning, Versioning::Locking(_)),
             has_lost_chunks: cluster.chunks.lost > 0,
+            has_unknown_history: false,
             settings,
         })
     }

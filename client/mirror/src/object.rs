@@ -146,6 +146,8 @@ pub(crate) struct Status {
     pub(crate) has_history: bool,
     pub(crate) stores_locks: bool,
     pub(crate) has_lost_chunks: bool,
+    /// Whether the key may not read a source's versioning or Object Lock.
+    pub(crate) has_unknown_history: bool,
 }
 
 /// What a destination must be ready for.

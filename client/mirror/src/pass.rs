@@ -140,7 +140,8 @@ impl Mirror {
 
         // The source's key may have been rotated during the pass, or its metadata restored.
         let rules = self.prepare().await?;
-        match self.source.count_unreadable_versions().await? {
+        summary.has_unknown_history |= rules.source.has_unknown_history;
+        match self.source.count_unreadable_versions(&rules.source).await? {
             Some(count) => summary.omitted.versions += count,
             None => summary.has_unknown_history = true,
         }

@@ -279,6 +279,7 @@ impl S3Bucket {
             has_history: self.is_mirror() && settings.versioning != Versioning::Off,
             stores_locks: true,
             has_lost_chunks: false,
+            has_unknown_history: false,
             settings,
         }
     }
@@ -295,20 +296,25 @@ impl S3Bucket {
             ));
         }
 
-        Ok(self.status(match settings {
-            Some(settings) => settings,
-            None => Settings {
-                versioning: self.service.versioning().await?.unwrap_or_default(),
-                ..Settings::default()
-            },
-        }))
+        if let Some(settings) = settings {
+            return Ok(self.status(settings));
+        }
+
+        let known = self.service.versioning().await?;
+        let settings = Settings {
+            versioning: known.versioning,
+            ..Settings::default()
+        };
+        Ok(Status {
+            has_unknown_history: !known.is_complete,
+            ..self.status(settings)
+        })
     }
 
-    pub(crate) async fn count_foreign_versions(&self) -> Result<Option<u64>> {
-        match self.service.versioning().await? {
-            None => Ok(None),
-            Some(Versioning::Off) => Ok(Some(0)),
-            Some(_) => self.service.count_noncurrent(&self.prefix).await,
+    pub(crate) async fn count_foreign_versions(&self, status: &Status) -> Result<Option<u64>> {
+        match status.settings.versioning {
+            Versioning::Off => Ok(Some(0)),
+            _ => self.service.count_noncurrent(&self.prefix).await,
         }
     }
 

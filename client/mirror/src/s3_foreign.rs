@@ -135,6 +135,13 @@ enum PageItem {
     Other,
 }
 
+/// A bucket's versioning, as far as the key may read it.
+pub(crate) struct KnownVersioning {
+    pub(crate) versioning: Versioning,
+    /// False if the bucket may have versions or locks that `versioning` does not show.
+    pub(crate) is_complete: bool,
+}
+
 pub(crate) struct Service {
     http: HttpClient,
     credentials: AwsCredentialProvider,
@@ -234,25 +241,35 @@ impl Service {
         Ok(Some(tags.map(|tag| (tag.key, tag.value)).collect()))
     }
 
-    /// Returns `None` if the key may not read the bucket's Object Lock or versioning.
-    pub(crate) async fn versioning(&self) -> Result<Option<Versioning>> {
-        let Some(locking) = self.get::<Configuration>("?object-lock=").await? else {
-            return Ok(None);
-        };
+    pub(crate) async fn versioning(&self) -> Result<KnownVersioning> {
+        let locking = self.get::<Configuration>("?object-lock=").await?;
+        let may_have_locks = locking.is_none();
+        let locking = locking.unwrap_or_default();
         if locking.object_lock_enabled == "Enabled" {
             let Period { mode, days, years } = locking.rule.default_retention;
             let period_ms =
                 (u64::from(days) + (u64::from(years) * 1461).div_ceil(4)).saturating_mul(DAY_MS);
             let default = parse_mode(&mode).map(|mode| DefaultRetention { mode, period_ms });
-            return Ok(Some(Versioning::Locking(default)));
+            return Ok(KnownVersioning {
+                versioning: Versioning::Locking(default),
+                is_complete: true,
+            });
         }
 
         let configuration = self.get::<Configuration>("?versioning=").await?;
-        Ok(configuration.map(|found| match found.status.as_str() {
+        let versioning = configuration.map(|found| match found.status.as_str() {
             "Enabled" => Versioning::Enabled,
             "Suspended" => Versioning::Suspended,
             _ => Versioning::Off,
-        }))
+        });
+
+        // Object Lock needs versioning to be enabled.
+        let is_complete =
+            versioning.is_some_and(|known| known != Versioning::Enabled || !may_have_locks);
+        Ok(KnownVersioning {
+            versioning: versioning.unwrap_or_default(),
+            is_complete,
+        })
     }
 
     /// Returns `None` if the key may not list versions.
@@ -297,7 +314,7 @@ mod tests {
     use super::*;
 
     /// Asks a service that responds with these statuses, in order, for a bucket's versioning.
-    async fn versioning(statuses: &[u16]) -> Option<Versioning> {
+    async fn versioning(statuses: &[u16]) -> (Versioning, bool) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let serving = async {
@@ -322,16 +339,19 @@ mod tests {
         let store = builder.clone().build().unwrap();
         let service = Service::new(&builder, &store, Some(&endpoint), "b").unwrap();
         let asking = async { service.versioning().await.unwrap() };
-        tokio::join!(asking, serving).0
+        let known = tokio::join!(asking, serving).0;
+        (known.versioning, known.is_complete)
     }
 
     #[tokio::test]
     async fn busy_service_is_retried_and_a_denial_is_no_answer() {
         assert_eq!(
             versioning(&[503, 404, 429, 200]).await,
-            Some(Versioning::Enabled)
+            (Versioning::Enabled, true)
         );
-        assert_eq!(versioning(&[501, 501]).await, Some(Versioning::Off));
-        assert_eq!(versioning(&[404, 403]).await, None);
+        assert_eq!(versioning(&[501, 501]).await, (Versioning::Off, true));
+        assert_eq!(versioning(&[404, 403]).await, (Versioning::Off, false));
+        assert_eq!(versioning(&[403, 200]).await, (Versioning::Enabled, false));
+        assert_eq!(versioning(&[403, 501]).await, (Versioning::Off, true));
     }
 }

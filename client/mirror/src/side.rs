@@ -107,15 +107,15 @@ impl Side {
             Store::Cluster(_) => status.settings.versioning.protects(&status.settings.rules),
             Store::S3(side) => matches!(
                 side.service.versioning().await,
-                Ok(Some(versioning)) if versioning.protects(&Default::default())
+                Ok(known) if known.versioning.protects(&Default::default())
             ),
         }
     }
 
     /// Counts the noncurrent versions that a mirror cannot read. `None` if the key may not ask.
-    pub(crate) async fn count_unreadable_versions(&self) -> Result<Option<u64>> {
+    pub(crate) async fn count_unreadable_versions(&self, status: &Status) -> Result<Option<u64>> {
         match &self.store {
-            Store::S3(side) if !side.is_mirror() => side.count_foreign_versions().await,
+            Store::S3(side) if !side.is_mirror() => side.count_foreign_versions(status).await,
             _ => Ok(Some(0)),
         }
     }

@@ -319,10 +319,24 @@ fn unless_unchanged(sent: Vec<LifecycleRule>, stored: &[LifecycleRule]) -> Vec<L
         parse_rule(&actions[0].id, render_rule(actions)).is_ok_and(|shown| shown == sent)
     };
 
-    // An expiry takes the rounded age, so that it is never earlier than the client has asked for.
-    let may_stay = |actions: &&[LifecycleRule]| matches!(actions, [one] if one.destination().is_some() || one.objects == sent[0].objects);
-    let unchanged = by_id.find(is_same).filter(may_stay);
-    unchanged.map_or(sent, <[_]>::to_vec)
+    let Some(unchanged) = by_id.find(is_same) else {
+        return sent;
+    };
+
+    match unchanged {
+        [one] if one.destination().is_some() || one.objects == sent[0].objects => vec![one.clone()],
+        // The client may mean the rounded age, and an expiry must never be earlier than requested.
+        [one] => {
+            tracing::warn!(
+                rule = one.id,
+                before_ms = one.objects.older_than_ms,
+                after_ms = sent[0].objects.older_than_ms,
+                "an S3 client has rounded the age of a lifecycle rule up to days"
+            );
+            sent
+        }
+        _ => sent,
+    }
 }
 
 pub(super) async fn put_bucket_lifecycle_configuration(

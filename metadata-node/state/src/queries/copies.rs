@@ -7,7 +7,7 @@ use wmall_proto::rpc::QueryReply;
 use wmall_proto::versions::{Properties, VersionEntry, VersionListing, VersionRef};
 use wmall_proto::{BucketName, FileId, RpcError, Topology, codec};
 
-use super::{MAX_LISTING, QueryError};
+use super::QueryError;
 use crate::derived::Counters;
 use crate::history::{Located, highest_origin};
 use crate::lists::StoredFile;
@@ -114,8 +114,7 @@ impl State {
         &self,
         cursor: &Cursor,
     ) -> Result<(Vec<FileId>, Option<Cursor>), StoreError> {
-        let after = Some(&cursor.0[..]).filter(|after| !after.is_empty());
-        let (mut pairs, more) = self.page(keys::FILES, after, MAX_LISTING)?;
+        let (pairs, next) = self.page_at(keys::FILES, cursor)?;
 
         let mut files = Vec::new();
         for (key, value) in &pairs {
@@ -123,9 +122,6 @@ impl State {
                 files.extend(key.last_chunk().copied().map(FileId));
             }
         }
-        Ok((
-            files,
-            pairs.pop().filter(|_| more).map(|(key, _)| Cursor(key)),
-        ))
+        Ok((files, next))
     }
 }

@@ -24,6 +24,7 @@ use wmall_proto::event::{Event, EventKind};
 use wmall_proto::file::{FilePage, ObjectEntry, ObjectRecord, TrashEntry};
 use wmall_proto::job::Job;
 use wmall_proto::layout::LayoutDraft;
+use wmall_proto::lifecycle::Cursor;
 use wmall_proto::marks::Mark;
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply};
@@ -379,6 +380,20 @@ impl State {
         let more = pairs.len() > limit;
         pairs.truncate(limit);
         Ok((pairs, more))
+    }
+
+    /// Returns the page of a table that starts at `cursor`, and the cursor of the next page.
+    fn page_at(
+        &self,
+        table: &[u8],
+        cursor: &Cursor,
+    ) -> Result<(Vec<Pair>, Option<Cursor>), StoreError> {
+        let after = Some(&cursor.0[..]).filter(|after| !after.is_empty());
+        let (pairs, more) = self.page(table, after, MAX_LISTING)?;
+
+        let last = pairs.last().filter(|_| more);
+        let next = last.map(|(key, _)| Cursor(key.clone()));
+        Ok((pairs, next))
     }
 
     fn objects(

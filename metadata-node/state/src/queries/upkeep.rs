@@ -341,8 +341,7 @@ impl State {
     }
 
     pub(super) fn removed_files(&self, cursor: &Cursor) -> Result<QueryReply, QueryError> {
-        let after = Some(&cursor.0[..]).filter(|after| !after.is_empty());
-        let (mut pairs, more) = self.page(keys::DUE, after, MAX_LISTING)?;
+        let (pairs, next) = self.page_at(keys::DUE, cursor)?;
 
         let mut files = Vec::new();
         for (key, _) in &pairs {
@@ -351,7 +350,6 @@ impl State {
             }
         }
 
-        let next = pairs.pop().filter(|_| more).map(|(key, _)| Cursor(key));
         Ok(QueryReply::RemovedFiles(files, next))
     }
 
