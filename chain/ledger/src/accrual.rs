@@ -9,6 +9,7 @@ use wmall_rbft::Time;
 
 use crate::ids::{AccountId, AssetId};
 use crate::money;
+use crate::rules::Rule;
 use crate::state::Overlay;
 use crate::table::Table;
 
@@ -109,7 +110,7 @@ pub(crate) fn before_move(
     (from, to): (Option<&AccountId>, Option<&AccountId>),
     (asset, units): (AssetId, u64),
 ) {
-    let stream = if protocol >= 3 {
+    let stream = if Rule::Dividends.is_active(protocol) {
         state.get(&STREAM, &())
     } else {
         None

@@ -11,6 +11,7 @@ use crate::genesis::council;
 use crate::ids::AccountId;
 use crate::money;
 use crate::protocol::{PERMITS, Rules};
+use crate::rules::Rule;
 use crate::runtime::Runtime;
 use crate::state::Overlay;
 use crate::transaction::Unsigned;
@@ -72,7 +73,7 @@ impl<'a> Bill<'a> {
         } else {
             None
         };
-        let work_fee = if rules.protocol >= 4 && price.is_some() {
+        let work_fee = if Rule::PricedWork.is_active(rules.protocol) && price.is_some() {
             rules.fees.of_plain_transfer()
         } else {
             0
@@ -218,7 +219,8 @@ impl<'a> Bill<'a> {
                 self.use_allowance(state, after, &ran.appointed);
             }
             None if leaves == 0 => {}
-            None if self.rules.protocol < 4 && self.runtime.is_follow_up(&self.unsigned.body) => {}
+            None if !Rule::Allowances.is_active(self.rules.protocol)
+                && self.runtime.is_follow_up(&self.unsigned.body) => {}
             None => return Err(Fault::NotPermitted as u16),
         }
         Ok((fee, events))

@@ -14,6 +14,7 @@ use wmall_rbft::{ChainId, Time};
 
 use crate::codec::encode;
 use crate::ids::{AccountId, TransactionId};
+use crate::rules::Rule;
 use crate::state::Overlay;
 use crate::table::{Position, Table};
 use crate::transaction::Body;
@@ -169,7 +170,12 @@ impl Cursor {
             .then(|| state.read::<Due>(&keys::due(0)))
             .flatten()
             .map(|due| (None, due));
-        if protocol::version(state) < if is_user { 2 } else { 4 } {
+        let rule = if is_user {
+            Rule::OrderedSchedule
+        } else {
+            Rule::SystemSchedule
+        };
+        if !rule.is_active(protocol::version(state)) {
             return of_heap;
         }
         let of_table = state

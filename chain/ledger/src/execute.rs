@@ -28,6 +28,7 @@ use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
 use crate::proofs::{Proofs, VerifyProofs, weight_of};
 use crate::protocol::{self, Rules};
+use crate::rules::Rule;
 use crate::runtime::Runtime;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
@@ -123,7 +124,7 @@ pub fn execute_with(
     }
     outcomes.extend(scheduled.into_iter().map(Outcome::Done));
     // Fees come out of balances, so they cannot exceed the supply or overflow the fee account.
-    if rules.protocol < 2
+    if !Rule::LedgerEvents.is_active(rules.protocol)
         && fees > 0
         && money::give(
             &mut state,
@@ -236,7 +237,7 @@ impl Execution<'_> {
         );
         money::take(state, (&from, &pot), (asset, units), Some(id))
             .inspect_err(|error| self.reason = Some(format!("cannot pay the fee: {error}")))?;
-        if self.rules.protocol < 2 {
+        if !Rule::LedgerEvents.is_active(self.rules.protocol) {
             return Ok(None);
         }
         money::give(state, (&pot, &from), (asset, units), Some(id))?;
@@ -367,7 +368,7 @@ impl Execution<'_> {
 
 /// Whether the sender or the fee payer is suspended. A suspended seat can still send its free system transactions.
 fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
-    rules.protocol >= 4
+    Rule::Suspensions.is_active(rules.protocol)
         && [unsigned.sender]
             .iter()
             .chain(&unsigned.fee_payer)

@@ -19,6 +19,7 @@ use crate::parameters::{BadParameters, Parameters};
 use crate::protocol::{
     self, NEWEST_PROTOCOL, NEXT_PROTOCOL, NEXT_VALUES, PREDECESSORS, PROTOCOL, UPGRADED_FROM,
 };
+use crate::rules::Rule;
 use crate::seats::{REMEMBERED, Seats, is_address};
 use crate::state::{Overlay, State, StateError, Writes};
 
@@ -270,10 +271,14 @@ impl Genesis {
         if inherited > protocol {
             return Err(BadGenesis::Downgrade(inherited));
         }
-        if protocol > 1 {
+        if Rule::StoredProtocol.is_active(protocol) {
             state.put(&PROTOCOL, &(), &protocol);
         }
-        if let Some(predecessor) = self.predecessor.as_ref().filter(|_| protocol >= 4) {
+        if let Some(predecessor) = self
+            .predecessor
+            .as_ref()
+            .filter(|_| Rule::Predecessors.is_active(protocol))
+        {
             let mut all = state.get(&PREDECESSORS, &()).unwrap_or_default();
             all.push(predecessor.chain);
             state.put(&PREDECESSORS, &(), &all);
@@ -326,7 +331,8 @@ impl Genesis {
             }
             let mut supply = 0u64;
             for (account, units) in &first.balances {
-                let is_reserved = self.protocol() > 1 && keys::is_reserved(account);
+                let is_reserved =
+                    Rule::ReservedAccounts.is_active(self.protocol()) && keys::is_reserved(account);
                 let is_invalid = is_reserved || money::holding(state, account, id).entries > 0;
                 supply = supply
                     .checked_add(*units)

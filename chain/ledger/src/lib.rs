@@ -57,6 +57,7 @@ mod proofs;
 mod protocol;
 mod range;
 mod reader;
+mod rules;
 mod runtime;
 mod seats;
 mod state;
@@ -110,6 +111,7 @@ pub use protocol::{
 };
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};
+pub use rules::Rule;
 pub use runtime::Runtime;
 pub use seats::{NextSeats, REMEMBERED, Seats, SeatsError, is_address};
 pub use state::{Overlay, State, StateError, WithWrites, Writes, hash_idle_writes};

@@ -7,6 +7,7 @@ use crate::fees::FeeRule;
 use crate::ids::AccountId;
 use crate::keys::Key;
 use crate::parameters::Parameters;
+use crate::rules::Rule;
 use crate::state::{Overlay, StateError};
 use crate::table::Table;
 
@@ -16,7 +17,8 @@ pub const NEWEST_PROTOCOL: u16 = 4;
 /// Returns whether a block has a checkpoint even between two multiples of `checkpoint_interval`. From protocol 4 on, an
 /// empty block has one, and so does a small block that follows a pause. A busy chain thus computes few more state roots.
 pub fn has_extra_checkpoint(protocol: u16, transactions: usize, since_parent_ms: u64) -> bool {
-    protocol >= 4 && (transactions == 0 || transactions <= 64 && since_parent_ms >= 50)
+    Rule::ExtraCheckpoints.is_active(protocol)
+        && (transactions == 0 || transactions <= 64 && since_parent_ms >= 50)
 }
 
 /// The version in force. It is absent under protocol 1.
@@ -116,7 +118,7 @@ pub(crate) fn merge(
 /// Activates the version and the module parameters that were decided during the previous epoch, if any.
 pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
     if let Some(next) = state.get(&NEXT_PROTOCOL, &()) {
-        if next >= 4 {
+        if Rule::Migrations.is_active(next) {
             state.put(&UPGRADED_FROM, &(), &version(state));
         }
         state.put(&PROTOCOL, &(), &next);
@@ -154,6 +156,6 @@ impl Rules {
     }
 
     pub(crate) fn has_allowances(&self) -> bool {
-        self.is_restricted && self.protocol >= 4
+        self.is_restricted && Rule::Allowances.is_active(self.protocol)
     }
 }

@@ -7,6 +7,7 @@ use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::ids::{AccountId, AssetId};
 use crate::money::{self, MoneyError};
+use crate::rules::Rule;
 use crate::{accrual, keys};
 
 /// The module `reserve`, which corrects mistaken attestations.
@@ -139,7 +140,7 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        if self.protocol >= 4 && self.module == RESERVE_MODULE {
+        if self.is_active(Rule::AttestationCorrections) && self.module == RESERVE_MODULE {
             self.of_issuer(asset)?;
         } else {
             self.step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
@@ -239,7 +240,7 @@ impl Context<'_, '_> {
     }
 
     fn is_freezable(&self, asset: AssetId) -> bool {
-        self.protocol >= 2
+        self.is_active(Rule::AssetTerms)
             && self
                 .state
                 .get(&ASSET_TERMS, &asset)
@@ -272,7 +273,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::ReservedAccount`] if the id lies in the key range of a table.
     pub fn check_account(&self, id: &AccountId) -> Result<(), Fault> {
-        if self.protocol >= 2 && keys::is_reserved(id) {
+        if self.is_active(Rule::ReservedAccounts) && keys::is_reserved(id) {
             Err(Fault::ReservedAccount)
         } else {
             Ok(())
@@ -290,7 +291,7 @@ impl Context<'_, '_> {
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
             return self.explained(Err(MoneyError::UnknownAsset(asset)));
         }
-        if self.protocol >= 4 && self.pots.contains(&to) {
+        if self.is_active(Rule::IdleModuleAccounts) && self.pots.contains(&to) {
             accrual::exclude(self.state, self.time, &to, asset);
         }
         accrual::before_move(

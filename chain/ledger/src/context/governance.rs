@@ -13,6 +13,7 @@ use crate::keys;
 use crate::money::{MoneyError, fee_pot, pot};
 use crate::parameters::{BadParameters, Parameters};
 use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS, SUSPENDED};
+use crate::rules::Rule;
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
 /// The modules `keys`, `council` and `duties`.
@@ -53,7 +54,7 @@ impl Context<'_, '_> {
     pub fn change_module_parameters(&mut self, changes: Vec<(String, u64)>) -> Result<(), String> {
         self.govern().map_err(|fault| fault.to_string())?;
         // From protocol 4, the chain's own parameters can be named too, so that two decisions do not undo each other.
-        if self.protocol >= 4 {
+        if self.is_active(Rule::NamedChainParameters) {
             let pending = self
                 .state
                 .read(&keys::next_parameters())

@@ -10,6 +10,7 @@ use crate::events::{HoldState, LedgerEvent};
 use crate::fault::Fault;
 use crate::hold::{HOLDS, Hold, HoldTerms, LAST_HOLD, held};
 use crate::money::MoneyError;
+use crate::rules::Rule;
 use crate::table::Position;
 use crate::transaction::Body;
 
@@ -93,7 +94,7 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::capture`].
     pub fn capture_part(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
-        self.step(|this| this.protocol >= 3)?;
+        self.step(|this| this.is_active(Rule::PartialCaptures))?;
         let mut hold = self.own_hold(id)?;
         let HoldTerms {
             payer,

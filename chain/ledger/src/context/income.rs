@@ -7,6 +7,7 @@ use crate::accrual::{SHARES, STREAM, Stream};
 use crate::fault::Fault;
 use crate::ids::{AccountId, AssetId};
 use crate::money::MoneyError;
+use crate::rules::Rule;
 
 impl Context<'_, '_> {
     /// Opens the chain's only stream of income, for the holders of a new asset. The accounts in `idle` earn nothing.
@@ -17,7 +18,7 @@ impl Context<'_, '_> {
     pub fn open_stream(&mut self, asset: AssetId, idle: &[AccountId]) -> Result<(), MoneyError> {
         let supply = self.of_issuer(asset)?.supply;
         self.step(|this| {
-            this.protocol >= 3 && supply == 0 && this.state.get(&STREAM, &()).is_none()
+            this.is_active(Rule::Dividends) && supply == 0 && this.state.get(&STREAM, &()).is_none()
         })?;
         let (module, idle) = (self.module, idle.iter().map(AccountId::prefix).collect());
         let stream = Stream {

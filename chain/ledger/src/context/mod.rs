@@ -26,6 +26,7 @@ use crate::fault::Fault;
 use crate::ids::{AccountId, TransactionId};
 use crate::keys::Key;
 use crate::protocol::ModuleParameter;
+use crate::rules::Rule;
 use crate::state::Overlay;
 use crate::table::{Position, Table, TableKey};
 use crate::transaction::{Body, Transaction};
@@ -199,6 +200,12 @@ impl Context<'_, '_> {
         self.protocol
     }
 
+    /// Whether the protocol in force has a rule. Internal and unstable.
+    #[doc(hidden)]
+    pub fn is_active(&self, rule: Rule) -> bool {
+        rule.is_active(self.protocol)
+    }
+
     /// Records why the transaction is rejected with `code`, for [`crate::simulate`], and returns `code`.
     pub fn reject<C>(&mut self, code: C, reason: impl ToString) -> C {
         self.reason = Some(reason.to_string());
@@ -219,7 +226,7 @@ impl Context<'_, '_> {
     /// Charges work, such as the module's own computation. Returns false if the transaction has exceeded its limit.
     /// It then fails, reads return nothing, and writes have no effect.
     pub fn charge(&self, work: u64) -> bool {
-        if self.protocol >= 2 {
+        if self.is_active(Rule::Metering) {
             self.work.set(self.work.get().saturating_add(work));
         }
         self.work.get() <= self.max_work
@@ -230,7 +237,7 @@ impl Context<'_, '_> {
         if !self.charge(STEP_WORK) {
             return Err(Fault::OutOfWork);
         }
-        self.has_trespassed |= self.protocol >= 2 && !may(self);
+        self.has_trespassed |= self.is_active(Rule::Confinement) && !may(self);
         if self.has_trespassed {
             Err(Fault::Forbidden)
         } else {
@@ -312,7 +319,7 @@ impl Context<'_, '_> {
 
     /// Whether the module may write `bytes` bytes to a table of `owner`.
     fn may_write(&mut self, owner: u16, bytes: usize) -> bool {
-        self.has_trespassed |= self.protocol >= 2 && owner != self.module;
+        self.has_trespassed |= self.is_active(Rule::Confinement) && owner != self.module;
         self.charge(WRITE_WORK.saturating_add(bytes as u64)) && !self.has_trespassed
     }
 
@@ -387,7 +394,7 @@ impl Context<'_, '_> {
 
     /// Emits an event of the ledger. The work of its step covers it.
     fn record(&mut self, event: &LedgerEvent) {
-        if self.protocol >= 2 {
+        if self.is_active(Rule::LedgerEvents) {
             self.events.push(event.event());
         }
     }
@@ -400,6 +407,6 @@ impl Context<'_, '_> {
 
     /// Whether an account can neither send nor pay; see [`Self::set_suspended`].
     pub fn is_suspended(&self, account: &AccountId) -> bool {
-        self.protocol >= 4 && crate::protocol::is_suspended(self.state, account)
+        self.is_active(Rule::Suspensions) && crate::protocol::is_suspended(self.state, account)
     }
 }

@@ -5,6 +5,7 @@ use wmall_rbft::Time;
 
 use super::{Context, STEP_WORK};
 use crate::due::{self, Due, Priority};
+use crate::rules::Rule;
 use crate::table::Position;
 use crate::transaction::Body;
 
@@ -12,7 +13,7 @@ impl Context<'_, '_> {
     /// Schedules an action for the first block whose time is `at` or later. It runs through
     /// [`crate::Runtime::run_due`].
     pub fn schedule(&mut self, at: Time, payload: Vec<u8>) {
-        if self.protocol >= 2 {
+        if self.is_active(Rule::OrderedSchedule) {
             self.schedule_cancellable(at, payload);
         } else {
             due::push(
@@ -67,7 +68,7 @@ impl Context<'_, '_> {
         at: Time,
         name: &impl Encode,
     ) -> Option<Vec<u8>> {
-        (self.protocol >= 4 && self.charge(STEP_WORK)).then_some(())?;
+        (self.is_active(Rule::NamedTimers) && self.charge(STEP_WORK)).then_some(())?;
         due::cancel(
             self.state,
             priority,
@@ -90,7 +91,7 @@ impl Context<'_, '_> {
             module: self.module,
             payload,
         };
-        if self.protocol >= 4 {
+        if self.is_active(Rule::SystemSchedule) {
             self.enqueue(priority, place, at, body)
         } else {
             self.enqueue(Priority::User, None, at, body)

@@ -14,6 +14,7 @@ use crate::fault::Fault;
 use crate::genesis::council;
 use crate::ids::TransactionId;
 use crate::protocol::UPGRADED_FROM;
+use crate::rules::Rule;
 use crate::state::Overlay;
 
 /// From protocol 4 on, a block with transactions gives users' actions this much work, and more for each transaction. A
@@ -26,7 +27,7 @@ impl Execution<'_> {
     pub(super) fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
         let mut receipts = Vec::new();
         let mut max_work = BLOCK_WORK / 2;
-        if self.rules.protocol >= 4 {
+        if Rule::SystemSchedule.is_active(self.rules.protocol) {
             self.schedule_migrations(state);
             self.drain(state, Priority::System, max_work / 2, &mut receipts);
             if let count @ 1.. = self.block.transactions.len() as u64 {
@@ -37,7 +38,7 @@ impl Execution<'_> {
             }
         }
         self.drain(state, Priority::User, max_work, &mut receipts);
-        if self.rules.protocol >= 2 {
+        if Rule::LedgerEvents.is_active(self.rules.protocol) {
             receipts
         } else {
             Vec::new()
@@ -126,7 +127,7 @@ impl Execution<'_> {
             .unwrap_or(0);
         if code != 0 {
             state.discard();
-            if self.rules.protocol >= 4 {
+            if Rule::FailureRecords.is_active(self.rules.protocol) {
                 FailedAction {
                     body: due.body,
                     code,

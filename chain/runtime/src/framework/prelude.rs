@@ -6,7 +6,7 @@ pub(crate) use serde::{Deserialize, Serialize};
 pub(crate) use wmall_ledger::json::{Base64, Decimal, Hexadecimal, MaybeDecimal};
 pub(crate) use wmall_ledger::{
     AccountId, AssetId, Body, Context, Fault, Key, ModuleParameter, Position, Priority, Reader,
-    Receipt, StateError, Table, TransactionId, decode, encode, pot,
+    Receipt, Rule, StateError, Table, TransactionId, decode, encode, pot,
 };
 pub(crate) use wmall_rbft::{PublicKey, Time};
 

@@ -1,7 +1,7 @@
 //! Reads for the rules that both actions and queries apply.
 
 use bincode::{Decode, Encode};
-use wmall_ledger::{AssetId, Context, ModuleParameter, Reader, StateError, Table, TableKey};
+use wmall_ledger::{AssetId, Context, ModuleParameter, Reader, Rule, StateError, Table, TableKey};
 
 use super::error::{Code, Failure};
 
@@ -15,6 +15,7 @@ pub(crate) trait Source {
     ) -> Read<Option<V>>;
     fn value(&self, parameter: &ModuleParameter) -> Read<u64>;
     fn supply(&self, asset: AssetId) -> Read<u64>;
+    fn is_active(&self, rule: Rule) -> Read<bool>;
 }
 
 impl Source for Reader<'_> {
@@ -33,6 +34,10 @@ impl Source for Reader<'_> {
     fn supply(&self, asset: AssetId) -> Read<u64> {
         Ok(self.asset(asset)?.map_or(0, |asset| asset.supply))
     }
+
+    fn is_active(&self, rule: Rule) -> Read<bool> {
+        Ok(rule.is_active(self.protocol()?.0))
+    }
 }
 
 impl Source for Context<'_, '_> {
@@ -50,6 +55,10 @@ impl Source for Context<'_, '_> {
 
     fn supply(&self, asset: AssetId) -> Read<u64> {
         Ok(self.asset(asset).map_or(0, |asset| asset.supply))
+    }
+
+    fn is_active(&self, rule: Rule) -> Read<bool> {
+        Ok(Context::is_active(self, rule))
     }
 }
 

@@ -122,7 +122,7 @@ pub(crate) fn listed(context: &Context<'_, '_>) -> Outcome<AssetId> {
 }
 
 pub(crate) fn is_handed_over(context: &Context<'_, '_>) -> bool {
-    context.protocol() >= 3 && context.get(&HANDED_OVER, &()).is_some()
+    context.is_active(Rule::Association) && context.get(&HANDED_OVER, &()).is_some()
 }
 
 /// Pays a fee or a spread in POINT. From the listing on it is income, and counts towards the rewards of the merchant
@@ -133,7 +133,7 @@ pub(crate) fn pay_income(
     merchant: Option<AccountId>,
     units: u64,
 ) -> Outcome {
-    if units == 0 || context.protocol() < 3 || context.get(&LISTED, &()).is_none() {
+    if units == 0 || !context.is_active(Rule::Dividends) || context.get(&LISTED, &()).is_none() {
         return pay_fee(context, from, units);
     }
     context.transfer((from, &pot(EQUITY_MODULE, INCOME)), point(context)?, units)?;

@@ -77,7 +77,7 @@ pub(super) fn normalised(target: &Target, protocol: u16) -> Option<Target> {
     let Target::Keyword(text) = target else {
         return Some(Target::Banner);
     };
-    let word = if protocol >= 4 {
+    let word = if Rule::SearchOutsideState.is_active(protocol) {
         keyword(text)
     } else {
         <[String; 1]>::try_from(words(text)).ok().map(|[word]| word)

@@ -50,7 +50,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         let at = Position(id.into());
         let order = context.get(&ORDERS, &at);
         // The lines can be large, so from protocol 4 on they are read only after the authorisation.
-        let early = if context.protocol() < 4 {
+        let early = if !context.is_active(Rule::LateOrderLines) {
             context.get(&LINES, &at)
         } else {
             None
@@ -59,7 +59,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         let merchant = members::member(context, &order.merchant)?;
         let mut charges = Charges::plain(&order);
         let mut handling = Handling::default();
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::ShopPolicies) {
             charges = trust::adopt(context, merchant.id, &order);
             handling = context.get(&HANDLING, &at).unwrap_or_default();
         }
@@ -123,7 +123,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             at_ms: context.time.0,
             note,
         });
-        if deadline_ms.is_none() && context.protocol() >= 4 {
+        if deadline_ms.is_none() && context.is_active(Rule::Customers) {
             trust::finished(context, merchant.id, order);
         }
         emit(
@@ -325,7 +325,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         );
         if kept > 0 {
             reports::count(self.context, &self.order.buyer, &self.lines, &self.charges);
-            if self.context.protocol() >= 4 {
+            if self.context.is_active(Rule::DataProviders) {
                 providers::closed(self.context, &merchant, id, self.order.buyer);
             }
         }

@@ -98,7 +98,7 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
         [before.as_ref(), Some(product)].map(|product| product.filter(|one| !one.skus.is_empty()));
     let [old, new] = listed.map(|product| {
         product
-            .filter(|_| context.protocol() < 4)
+            .filter(|_| !context.is_active(Rule::SearchOutsideState))
             .map(keys)
             .unwrap_or_default()
     });
@@ -122,7 +122,7 @@ pub(super) fn drop_part(context: &mut Context<'_, '_>) {
 
 /// Whether the index has exactly the keys of these products.
 pub(super) fn is_consistent(state: Reader<'_>, products: &[Product]) -> Result<bool, StateError> {
-    if state.protocol()?.0 >= 4 {
+    if state.is_active(Rule::SearchOutsideState)? {
         return Ok(true);
     }
     let expected = BTreeSet::from_iter(

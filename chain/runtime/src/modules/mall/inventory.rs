@@ -164,7 +164,7 @@ impl StockRecord {
     }
 
     pub(super) fn save(mut self, context: &mut Context<'_, '_>, shop: u32) {
-        if context.protocol() < 4 || self.lines.is_empty() {
+        if !context.is_active(Rule::StockRecords) || self.lines.is_empty() {
             return;
         }
         self.number = context

@@ -138,7 +138,8 @@ fn agreed_total(
 
 /// Returns the referrer that the buyer is bound to, or else the one that the order names.
 fn referrer_of(context: &Context<'_, '_>, purchase: &Purchase) -> Option<AccountId> {
-    match (context.protocol() >= 4)
+    match context
+        .is_active(Rule::Growth)
         .then(|| context.get(&REFERRERS, &context.sender))
         .flatten()
     {
@@ -193,7 +194,7 @@ pub(super) fn place(
     let person = policy.person(context)?;
     let mut charges = Charges::default();
     let mut pricings = Vec::new();
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::ShopPolicies) {
         trust::check_not_blocked(context, member.id, person)?;
         (charges, pricings) =
             Basket::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
@@ -254,7 +255,7 @@ pub(super) fn place(
         history: Vec::new(),
         timer: 0,
     };
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Customers) {
         trust::placed(context, member.id, &order, &charges, person);
     }
     if handling != Handling::default() {

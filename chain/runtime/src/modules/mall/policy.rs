@@ -78,7 +78,8 @@ impl Policy {
     }
 
     pub(super) fn of(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
-        (context.protocol() >= 4)
+        context
+            .is_active(Rule::ShopPolicies)
             .then(|| context.get(&POLICIES, merchant))
             .flatten()
             .unwrap_or_default()

@@ -13,7 +13,7 @@ use crate::modules::prelude::*;
 const BATCH: usize = 64;
 
 pub(super) fn schedule(context: &mut Context<'_, '_>, order: u64) {
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::OrderPruning) {
         context.schedule(Time(after(context, &RETENTION)), encode(&Due::Prune(order)));
     }
 }

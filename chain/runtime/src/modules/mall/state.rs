@@ -164,7 +164,7 @@ impl Stock {
         on_hand: u32,
     ) {
         self.set_available(u64::from(on_hand).saturating_sub(self.reserved));
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::StockRecords) {
             set_missing(context, key, self.reserved.saturating_sub(on_hand.into()));
         }
     }
@@ -175,7 +175,7 @@ impl Stock {
         context: &mut Context<'_, '_>,
         key: &(AccountId, String),
     ) {
-        if context.protocol() >= 4
+        if context.is_active(Rule::StockRecords)
             && let Some(missing) = context.get(&MISSING, key)
         {
             set_missing(

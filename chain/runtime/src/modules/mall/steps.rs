@@ -103,7 +103,8 @@ impl Escrow<'_, '_, '_> {
             return Err(Error::NotParty.into());
         }
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
-        let is_known = context.protocol() >= 4 || !is_refund || order.state == Returning;
+        let is_known =
+            context.is_active(Rule::RefundsWithoutReturn) || !is_refund || order.state == Returning;
         let Some(party) = step.party(order.state).filter(|_| is_known) else {
             return Err(context.reject(
                 Error::WrongState.into(),
@@ -223,7 +224,7 @@ impl Escrow<'_, '_, '_> {
             0 if disputed > 0 => Some((trust::OF_BUYERS, self.order.buyer)),
             _ => None,
         };
-        if let Some((table, loser)) = loser.filter(|_| self.context.protocol() >= 4) {
+        if let Some((table, loser)) = loser.filter(|_| self.context.is_active(Rule::Customers)) {
             trust::count(self.context, &table, &loser, |conduct| {
                 &mut conduct.lost_disputes
             });

@@ -68,7 +68,7 @@ impl Module for Assets {
             }
             Act::Burn { asset, units } => {
                 ensure(units != 0, Code::OutOfBounds)?;
-                if context.protocol() >= 4 && context.get(&POINT, &()) == Some(asset) {
+                if context.is_active(Rule::BackedPoint) && context.get(&POINT, &()) == Some(asset) {
                     return Err(Error::BackedAsset.into());
                 }
                 context.burn(&sender, asset, units)?;
@@ -96,7 +96,7 @@ impl Module for Assets {
                     },
                 )?;
                 let due = encode(&(asset, to, units));
-                if context.protocol() >= 4 {
+                if context.is_active(Rule::NamedTimers) {
                     context.appoint(to);
                     context.schedule_named(Priority::User, Time(at_ms), &(sender, context.id), due);
                 } else {

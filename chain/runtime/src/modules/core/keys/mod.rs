@@ -20,7 +20,7 @@ impl Module for Keys {
 
     fn run(SetKeys { keys, threshold }: SetKeys, context: &mut Context<'_, '_>) -> Outcome {
         let account = context.sender;
-        let retires_a_key = context.protocol() >= 4
+        let retires_a_key = context.is_active(Rule::KeyReplacement)
             && context
                 .account(&account)
                 .is_some_and(|before| before.keys().0.iter().any(|key| !keys.contains(key)));

@@ -44,7 +44,7 @@ pub(crate) fn authorize(
         || member
             .staff(context, &sender)
             .is_some_and(|staff| staff.right == right);
-    if may && sender != *merchant && context.protocol() >= 4 {
+    if may && sender != *merchant && context.is_active(Rule::Suspensions) {
         member.check_not_suspended()?;
     }
     if may {
@@ -171,7 +171,7 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
 }
 
 fn has_idle_staff(context: &Context<'_, '_>, member: &Member) -> bool {
-    context.protocol() >= 4 && context.get(&IDLE_STAFF, &member.account).is_some()
+    context.is_active(Rule::Suspensions) && context.get(&IDLE_STAFF, &member.account).is_some()
 }
 
 /// Takes the permits of a suspended member's staff, and returns them when the suspension ends.
@@ -197,7 +197,7 @@ fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outco
 }
 
 fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Suspensions) {
         enforce_status(context, &member)?;
         update_staff_permits(context, &member)?;
     }
@@ -251,7 +251,10 @@ pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
 }
 
 pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
-    if member.status == Status::Revoked && status == Status::Suspended && context.protocol() >= 4 {
+    if member.status == Status::Revoked
+        && status == Status::Suspended
+        && context.is_active(Rule::Suspensions)
+    {
         // Otherwise a thief could escape the freeze by leaving.
         grant_permit(context, &member.account)?;
     } else if member.status == Status::Revoked {
@@ -348,7 +351,7 @@ pub(super) fn dismiss(
 
 /// Whether an account is a suspended member's, even if the council has replaced its key. False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
-    context.protocol() >= 4
+    context.is_active(Rule::Suspensions)
         && member(context, account).is_ok_and(|member| member.status == Status::Suspended)
 }
 

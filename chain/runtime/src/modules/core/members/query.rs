@@ -126,7 +126,7 @@ impl ModuleQuery for Query {
             Self::Allowance(account) => {
                 let is_needed =
                     state.value(&RESTRICTED)? != 0 && state.get(&PERMITS, &account)?.is_none();
-                let left = if state.protocol()?.0 >= 4 {
+                let left = if state.is_active(Rule::Allowances)? {
                     state.allowance(&account)?
                 } else {
                     0

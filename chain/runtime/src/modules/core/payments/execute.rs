@@ -64,14 +64,17 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
             void(context, hold)?
         }
         Act::Capture { hold, .. }
-            if context.protocol() >= 4 && is_suspended(context, &context.hold(hold)?.payer) =>
+            if context.is_active(Rule::Suspensions)
+                && is_suspended(context, &context.hold(hold)?.payer) =>
         {
             return Err(Fault::Suspended.into());
         }
         Act::Capture { hold, .. } | Act::Void { hold } if context.hold(hold)?.payee != sender => {
             return Err(Error::NotPayee.into());
         }
-        Act::Capture { hold, units } if context.protocol() < 4 => context.capture(hold, units)?,
+        Act::Capture { hold, units } if !context.is_active(Rule::Cover) => {
+            context.capture(hold, units)?
+        }
         Act::Capture { hold, units } => {
             let HoldTerms {
                 payer,
@@ -98,7 +101,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
 }
 
 fn void(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Cover) {
         let HoldTerms {
             payer,
             asset,

@@ -45,7 +45,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
         ]
         .concat(),
     )?;
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::IdleModuleAccounts) {
         exclude_modules(context)?;
     }
     context.issue(&unreleased, asset, WMALL_SUPPLY)?;

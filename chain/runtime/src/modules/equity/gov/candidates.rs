@@ -166,7 +166,9 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
     let mut has_moved = false;
     match all.iter_mut().find(|known| known.member == member) {
         Some(known) if known.key != node.key && is_seated(&context.seats(), &known.key) => {
-            if context.protocol() < 4 || context.get(&OFFENDERS, &known.key).is_some() {
+            if !context.is_active(Rule::SeatKeyReplacement)
+                || context.get(&OFFENDERS, &known.key).is_some()
+            {
                 return Err(Error::AlreadyCandidate.into());
             }
             *known = candidate;
@@ -233,7 +235,7 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
 
 /// Returns a key's member, if that member has registered another key since. Needs protocol 4.
 pub(super) fn former_owner(context: &Context<'_, '_>, key: &PublicKey) -> Option<AccountId> {
-    let owner = if context.protocol() >= 4 {
+    let owner = if context.is_active(Rule::SeatKeyReplacement) {
         context.get(&NODES, key)
     } else {
         None

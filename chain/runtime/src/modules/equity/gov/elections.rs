@@ -68,7 +68,7 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
 
 /// Replaces the ballot of the sender's voter.
 pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Outcome {
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::ActiveElectorate) {
         crate::members::active_sender(context)?;
     }
     let mut election = context
@@ -106,7 +106,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
             .or_insert(others);
     }
     election.votes = votes.into_iter().filter(|(_, sum)| *sum > 0).collect();
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Turnout) {
         context.put(
             &CAST,
             &(),
@@ -126,7 +126,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
 pub(super) fn close(context: &mut Context<'_, '_>) {
     let mut votes = BTreeMap::from_iter(context.get(&ELECTION, &()).unwrap_or_default().votes);
     let mut vacancies = None;
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Turnout) {
         // An election that was open at the upgrade has uncounted ballots.
         let cast = votes
             .values()
@@ -172,7 +172,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     if let Some(count) = vacancies {
         ranking.truncate(count.into());
         ranking = [elected, ranking].concat();
-    } else if context.protocol() >= 4 && !ranking.is_empty() {
+    } else if context.is_active(Rule::ByElections) && !ranking.is_empty() {
         context.put(
             &SIZE,
             &(),

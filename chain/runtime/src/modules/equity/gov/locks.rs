@@ -152,7 +152,7 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let mut lock = Lock::of(context, &member);
     if let Some(less @ 1..) = lock.locked.checked_sub(units) {
         let mut at_ms = after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0));
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::SeparateUnlocks) {
             let mut all = waiting(context, &member, &lock);
             require(
                 context,
@@ -189,7 +189,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
     let lock = Lock::of(context, member);
     let pot = context.pot(LOCKS);
     let mut unlocking = 0;
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::SeparateUnlocks) {
         let later = waiting(context, member, &lock);
         unlocking = sum(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
         if later.is_empty() {

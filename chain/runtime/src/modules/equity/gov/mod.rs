@@ -146,7 +146,7 @@ impl Module for Gov {
     ) -> Result<(), wmall_ledger::BadGenesis> {
         // A successor's genesis decides how many seats it has.
         launch.run(GOV_MODULE, |context| {
-            if context.protocol() >= 4 && is_handed_over(context) {
+            if context.is_active(Rule::ByElections) && is_handed_over(context) {
                 context.put(&elections::SIZE, &(), &(context.seats().keys.len() as u8));
             }
             Ok(())

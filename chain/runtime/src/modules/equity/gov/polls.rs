@@ -40,7 +40,9 @@ fn ballot_position(proposal: u64, place: u32) -> Position {
 }
 
 pub(super) fn find(context: &Context<'_, '_>, proposal: u64) -> Option<Poll> {
-    (context.protocol() >= 4).then(|| context.get(&POLLS, &Position(proposal.into())))?
+    context
+        .is_active(Rule::ScriptedPolls)
+        .then(|| context.get(&POLLS, &Position(proposal.into())))?
 }
 
 pub(super) fn open(

@@ -212,7 +212,9 @@ fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
 /// Opens a vote. A validator's own key needs no deposit for a protocol matter, and has its own limit, so that neither
 /// parameters nor other proposals can keep the seats from deciding.
 pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<u64> {
-    if context.protocol() >= 4 && context.seats().key_of(&context.sender).is_none() {
+    if context.is_active(Rule::ActiveElectorate)
+        && context.seats().key_of(&context.sender).is_none()
+    {
         active_sender(context)?;
     }
     check(context, &motion)?;
@@ -237,7 +239,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     let id = add(context.get(&LAST_ID, &()).unwrap_or(0), 1)?;
     let until_ms = after(context, &VOTING);
     let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
-    if context.protocol() >= 4 && motion.electorate == Electorate::Weight {
+    if context.is_active(Rule::ActiveElectorate) && motion.electorate == Electorate::Weight {
         weight = locks::active_weight(context);
     }
     let quorum = weight.saturating_mul(context.parameter(&QUORUM));
@@ -298,7 +300,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         proposal.seats.retain(|vote| vote.key != key);
         proposal.seats.push(SeatVote { key, approves });
         proposal.count_seats(context);
-        if context.protocol() >= 4
+        if context.is_active(Rule::ProtectiveMeasures)
             && proposal.yes >= proposal.needed
             && proposal.motion.is_protective()
         {
@@ -430,7 +432,7 @@ pub(super) fn review(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Out
             ..proposal
         }
         .save(context);
-        let failures = if context.protocol() >= 4 {
+        let failures = if context.is_active(Rule::FailureRecords) {
             context.get(&FAILED_ACTIONS, &())
         } else {
             None

@@ -246,7 +246,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
             .map(|known| known.key)
             .filter(is_running),
     );
-    let size = if context.protocol() >= 4 {
+    let size = if context.is_active(Rule::ByElections) {
         unseat_rivals(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
         let size = context

@@ -20,7 +20,7 @@ pub(crate) fn book(
     all: impl IntoIterator<Item = (AccountId, Heading, u64)>,
 ) -> Outcome {
     let all = Vec::from_iter(all.into_iter().filter(|(.., units)| *units > 0));
-    if context.protocol() < 4 || all.is_empty() {
+    if !context.is_active(Rule::Growth) || all.is_empty() {
         Ok(())
     } else {
         call(context, GROWTH_MODULE, &Request::Book(all))
@@ -34,7 +34,7 @@ pub(crate) fn count_fee(
     customer: Option<AccountId>,
     units: u64,
 ) -> Outcome {
-    if context.protocol() < 4 || units == 0 || context.get(&CAMPAIGN, &()).is_none() {
+    if !context.is_active(Rule::Growth) || units == 0 || context.get(&CAMPAIGN, &()).is_none() {
         return Ok(());
     }
     call(

@@ -121,7 +121,7 @@ fn settle(
         .into_iter()
         .try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
     // A full auction leaves too little work to write the statements itself.
-    if context.protocol() >= 4 && !brokerage.is_empty() {
+    if context.is_active(Rule::Growth) && !brokerage.is_empty() {
         context.schedule(
             context.time,
             encode(&Due::Brokerage(brokerage.into_iter().collect())),
@@ -189,7 +189,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             price,
             units,
         };
-        if context.protocol() >= 4 && context.get(&WMALL, &()) == Some(asset) {
+        if context.is_active(Rule::ReferencePrice) && context.get(&WMALL, &()) == Some(asset) {
             super::treasury::count(context, &auction);
         }
         context.put(

@@ -257,14 +257,13 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
     require(context, u64::from(bps) <= max_bps, &rule)
 }
 
-/// Makes room on a full side, so that worthless orders cannot block it. The new order must be better and at least as
-/// large as the one that leaves, and must take part in the next auction, so that it cannot empty the book for free.
+/// Makes room on a full side, so that worthless orders cannot block it. The new order must be better than
+/// the one that leaves, and must take part in the next auction, so that it cannot empty the book for free.
 fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
     order.firm_ms = pair
         .auction_ms
         .filter(|at_ms| *at_ms < order.until_ms)
         .ok_or(Error::BookFull)?;
-    // Before protocol 4, an order displaces only one that is no larger.
     let held = |terms: &Terms| {
         if terms.side == Side::Buy {
             terms.funds(pair.decimals)
@@ -277,11 +276,10 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
         side_of(order.terms.asset, order.terms.side),
         MAX_SIDE,
     );
-    let smaller = all
-        .into_iter()
-        .map(|(_, other)| other)
-        .filter(|other| context.protocol() >= 4 || held(&other.terms) <= held(&order.terms));
-    let worst = smaller
+    let evictable = all.into_iter().map(|(_, other)| other).filter(|other| {
+        context.is_active(Rule::EvictOrdersOfAnySize) || held(&other.terms) <= held(&order.terms)
+    });
+    let worst = evictable
         .max_by_key(Order::rank)
         .filter(|worst| worst.rank() > order.rank())
         .ok_or(Error::BookFull)?;

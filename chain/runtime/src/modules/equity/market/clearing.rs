@@ -45,10 +45,9 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
     levels.retain(|(_, merit, _)| *merit == best);
     let (lowest, _, surplus_below) = *levels.first()?;
     let (highest, _, surplus_above) = *levels.last()?;
-    // From protocol 4 on, the side that is left with units at every such price competes for the trade.
-    let price = match protocol {
-        4.. if surplus_below.is_lt() => lowest,
-        4.. if surplus_above.is_gt() => highest,
+    let price = match Rule::SurplusSetsPrice.is_active(protocol) {
+        true if surplus_below.is_lt() => lowest,
+        true if surplus_above.is_gt() => highest,
         _ => lowest.midpoint(highest),
     };
     Some((price, best.0))

@@ -101,9 +101,9 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
         });
     };
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
-    let recent = match state.protocol()?.0 {
-        4.. => Vec::from_iter(treasury::reference(&state, at_ms)?),
-        _ => page(
+    let recent = match state.is_active(Rule::ReferencePrice)? {
+        true => Vec::from_iter(treasury::reference(&state, at_ms)?),
+        false => page(
             state,
             &AUCTIONS,
             treasury::last(asset, &pair, treasury::RECENT),

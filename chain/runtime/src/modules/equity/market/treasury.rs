@@ -98,7 +98,7 @@ pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction
 }
 
 fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::ReferencePrice) {
         return Vec::from_iter(reference(context, context.time.0).ok().flatten());
     }
     context
@@ -153,7 +153,7 @@ pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pa
     let price = raised(lowest, context.parameter(&MARGIN));
     match context.get(&OFFER, &()) {
         Some(offer) => Some(price.min(offer.ceiling)),
-        None => (context.protocol() < 4).then_some(price),
+        None => (!context.is_active(Rule::BuybackNeedsOffer)).then_some(price),
     }
 }
 

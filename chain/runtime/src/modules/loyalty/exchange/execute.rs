@@ -46,7 +46,7 @@ impl Market {
         let program = points::program(context, merchant)?;
         let now_ms = context.time.0;
         let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::Suspensions) {
             members::member(context, merchant)?.check_not_suspended()?;
         }
         let is_stale = rate.at(now_ms).until_ms <= now_ms;
@@ -176,7 +176,7 @@ pub(super) fn change_rate(
     merchant: &AccountId,
     change: impl FnOnce(&mut Context<'_, '_>, Option<Rate>) -> Outcome<Rate>,
 ) -> Outcome {
-    let right = if context.protocol() >= 4 {
+    let right = if context.is_active(Rule::RatesRight) {
         Right::Rates
     } else {
         Right::Finance

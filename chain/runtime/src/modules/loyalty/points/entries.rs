@@ -151,7 +151,7 @@ pub(super) fn apply(
         ),
         _ => false,
     };
-    let before = if context.protocol() >= 4 {
+    let before = if context.is_active(Rule::Cover) {
         Some(context.supply(asset)?)
     } else {
         None

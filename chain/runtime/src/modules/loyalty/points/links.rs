@@ -42,7 +42,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     let mut program = program(context, merchant)?;
     let account = context.sender;
     let asset = program.asset;
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Suspensions) {
         members::member(context, merchant)?.check_not_suspended()?;
     }
     let key = (program.asset, account);

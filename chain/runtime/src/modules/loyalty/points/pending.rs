@@ -48,7 +48,7 @@ pub(super) fn defer(
     customer: Customer,
     units: u64,
 ) -> Outcome<bool> {
-    let totals = if context.protocol() >= 4 {
+    let totals = if context.is_active(Rule::PendingAwards) {
         context.get(&TOTALS, &program.merchant)
     } else {
         None
@@ -80,7 +80,8 @@ pub(super) fn reduce(
     customer: Customer,
     units: u64,
 ) -> bool {
-    let Some(at_ms) = (context.protocol() >= 4)
+    let Some(at_ms) = context
+        .is_active(Rule::PendingAwards)
         .then(|| context.get(&PENDING, sale))
         .flatten()
     else {

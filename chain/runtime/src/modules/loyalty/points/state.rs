@@ -81,7 +81,7 @@ impl Customer {
 
     /// Returns the customer's id under the merchant's newest secret.
     pub(super) fn current(mut self, context: &Context<'_, '_>, asset: AssetId) -> Self {
-        while context.protocol() >= 4
+        while context.is_active(Rule::MemberSecretRotation)
             && let Self::Member(id) = self
             && let Some(next) = context.get(&MOVED, &(asset, id))
         {
@@ -288,7 +288,7 @@ impl Totals {
         merchant: &AccountId,
         change: impl FnOnce(&mut Self),
     ) {
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::Cover) {
             let mut totals = context.get(&TOTALS, merchant).unwrap_or_default();
             change(&mut totals);
             context.put(&TOTALS, merchant, &totals);
@@ -322,7 +322,7 @@ impl MemberTotals {
         asset: AssetId,
         change: impl FnOnce(&mut Self),
     ) {
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::MemberSecretRotation) {
             let at = Self::position(asset);
             let mut totals = context.get(&MEMBER_TOTALS, &at).unwrap_or_default();
             change(&mut totals);

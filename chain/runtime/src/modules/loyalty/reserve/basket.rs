@@ -146,10 +146,10 @@ pub(super) fn mint(
         .ok_or(Error::AboveCeiling)?;
     listing.points = add(listing.points, units)?;
     settlement::release_cover(context, merchant, units)?;
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Liquidations) {
         context.delete(&LIQUIDATED, &listing.asset);
     }
-    if context.protocol() >= 4
+    if context.is_active(Rule::Cover)
         && covered_value(context, &market, &listing, context.time.0)? < listing.minted
     {
         return Err(Error::Underbacked.into());

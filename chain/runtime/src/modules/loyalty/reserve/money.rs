@@ -118,7 +118,7 @@ pub(super) fn attest(
     }
     gateway.attested = add(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::AttestationCorrections) {
         context.put(
             &ATTESTATIONS,
             &(gateway.account, reference.into()),
@@ -193,7 +193,7 @@ pub(super) fn remove(
 /// Pays or declines one of the sender's withdrawals.
 pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
     let gateway = members::member(context, &context.sender)?;
-    if is_paid && context.protocol() >= 4 {
+    if is_paid && context.is_active(Rule::PayoutRecords) {
         ensure(
             context.get(&PAID, &(gateway.id, id)).is_none(),
             Error::AlreadyPaid,
@@ -207,7 +207,7 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
     if !is_paid {
         return Ok(context.void(id)?);
     }
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::PayoutRecords) {
         let count = context.get(&PAYOUT_COUNTS, &gateway).unwrap_or(0);
         context.put(&PAYOUTS, &payout_position(gateway, count), &withdrawal);
         context.put(&PAYOUT_COUNTS, &gateway, &add(count, 1)?);

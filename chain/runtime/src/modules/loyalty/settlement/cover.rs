@@ -10,7 +10,7 @@ const MAX_ESCROWS: usize = 16;
 
 /// Returns the merchant of an asset, if `owner` has bought points of it.
 fn seller_to(context: &Context<'_, '_>, asset: AssetId, owner: AccountId) -> Option<AccountId> {
-    let merchant = if context.protocol() >= 4 {
+    let merchant = if context.is_active(Rule::Cover) {
         context.get(&MERCHANTS, &Position(asset.0.into()))
     } else {
         None
@@ -82,7 +82,7 @@ pub(crate) fn release_cover(
     merchant: &AccountId,
     points: u64,
 ) -> Outcome {
-    if context.protocol() < 4 {
+    if !context.is_active(Rule::Cover) {
         return Ok(());
     }
     call(
@@ -126,7 +126,7 @@ pub(crate) fn add_cover(
     points: u64,
     paid: u64,
 ) -> Outcome {
-    if context.protocol() < 4 || paid == 0 {
+    if !context.is_active(Rule::Cover) || paid == 0 {
         return Ok(());
     }
     call(

@@ -261,7 +261,7 @@ pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) 
 
 /// Returns what the deposit must keep now for the merchant's points.
 pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64> {
-    Ok(if context.protocol() >= 4 {
+    Ok(if context.is_active(Rule::Cover) {
         liability(context, &merchant.account, context.time.0)?.cover
     } else {
         0
@@ -301,7 +301,7 @@ pub(crate) fn refund_instead(
     points: u64,
     value: u64,
 ) -> Outcome<Option<u64>> {
-    let own = if context.protocol() >= 4 {
+    let own = if context.is_active(Rule::Cover) {
         context.get(&BOUGHT, &(market.program.merchant, context.sender))
     } else {
         None
@@ -450,7 +450,7 @@ pub(super) fn count_trade(
 
 /// Stores the liability of a statement that closes, and returns its cover.
 pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u32) -> Outcome<u64> {
-    if context.protocol() < 4 {
+    if !context.is_active(Rule::Cover) {
         return Ok(0);
     }
     let account = &merchant.account;

@@ -196,7 +196,7 @@ impl Module for Settlement {
             u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?,
         )?;
         deposit.fee_remainder = (accrued % WHOLE) as u64;
-        if context.protocol() >= 4 {
+        if context.is_active(Rule::Cover) {
             liability::count_trade(
                 context,
                 &merchant.account,

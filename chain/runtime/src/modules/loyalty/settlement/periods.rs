@@ -160,7 +160,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
         .max(liability::close(context, merchant, period.number)?);
     deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
     let is_short = period.closing < deposit.required;
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::Customers) {
         let earlier = context
             .get(&RECENT_SHORTFALLS, &merchant.id)
             .unwrap_or_default();
@@ -248,7 +248,7 @@ pub(super) fn pay(
     crate::growth::count_fee(context, merchant.account, None, fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
-    let is_frozen = context.protocol() >= 4 && merchant.status == Status::Suspended;
+    let is_frozen = context.is_active(Rule::Suspensions) && merchant.status == Status::Suspended;
     let kept = if is_frozen {
         u64::MAX
     } else {
@@ -284,7 +284,7 @@ pub(super) fn pay(
 }
 
 fn cancel_payment(context: &mut Context<'_, '_>, merchant: &Member, period: u32) {
-    if context.protocol() >= 4
+    if context.is_active(Rule::NamedTimers)
         && let Some(stored) = context.get(&STATEMENTS, &statement_position(merchant.id, period))
     {
         context.cancel_named(

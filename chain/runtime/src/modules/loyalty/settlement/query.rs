@@ -87,7 +87,8 @@ impl ModuleQuery for Query {
                     .unwrap_or_default(),
             ),
             Self::Liability { merchant, at_ms } => Response::Liability(
-                (state.protocol()?.0 >= 4)
+                state
+                    .is_active(Rule::Cover)?
                     .then(|| liability(&state, &merchant, at_ms))
                     .transpose()?,
             ),
@@ -110,7 +111,7 @@ impl ModuleQuery for Query {
                     claim_until_ms,
                     ..Liability::default()
                 };
-                Response::Liability((state.protocol()?.0 >= 4).then_some(public))
+                Response::Liability(state.is_active(Rule::Cover)?.then_some(public))
             }
             Self::ClosedLiability { merchant, period } => Response::Liability(
                 state.get(&LIABILITIES, &statement_position(id(&merchant)?, period))?,

@@ -58,7 +58,7 @@ pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
 /// Removes and returns the lines of the period that ends.
 pub(super) fn take(context: &mut Context<'_, '_>, member: u32) -> Vec<Line> {
     let at = Position(member.into());
-    let lines = if context.protocol() >= 3 {
+    let lines = if context.is_active(Rule::SalesLines) {
         context.get(&SALES_LINES, &at)
     } else {
         None

@@ -27,7 +27,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
     let mut link = link(context, &link(context, &peer.chain).peer);
     peer.chain = link.peer;
-    let known = if context.protocol() >= 4 {
+    let known = if context.is_active(Rule::BridgeLinks) {
         context.get(&PEERS, &peer.chain)
     } else {
         None
@@ -94,7 +94,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     // A proof of absence shows a neighbouring entry. With these two, that is never an entry of another table.
     (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
     all.push(peer.chain);
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::BridgeLinks) {
         save_link(context, &link);
     }
     context.put(&PEER_IDS, &(), &all);
@@ -201,7 +201,7 @@ pub(super) fn send(
     };
     context.put(&NEXT_ID, &(), &add(id, 1)?);
     context.put(&OUTBOX, &Position(id.into()), &transfer);
-    if context.protocol() >= 4 && !peer.is_voucher {
+    if context.is_active(Rule::BridgeLinks) && !peer.is_voucher {
         context.put(&BOUND_OUTBOX, &Position(id.into()), &(transfer, peer.asset));
     }
     emit(context, NAME, &Event::Sent(transfer));
@@ -273,7 +273,7 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
         (false, _) => return Err(Error::TransferOpen.into()),
     };
     context.delete(&OUTBOX, &Position(id.into()));
-    if context.protocol() >= 4 {
+    if context.is_active(Rule::BridgeLinks) {
         context.delete(&BOUND_OUTBOX, &Position(id.into()));
     }
     emit(context, NAME, &event);
@@ -281,7 +281,7 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
 }
 
 fn link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
-    let stored = if context.protocol() >= 4 {
+    let stored = if context.is_active(Rule::BridgeLinks) {
         context.get(&LINKS, chain)
     } else {
         None

@@ -122,7 +122,7 @@ impl Module for Channels {
         if let Some(predecessor) = genesis
             .predecessor
             .as_ref()
-            .filter(|_| launch.protocol() >= 4)
+            .filter(|_| Rule::BridgeLinks.is_active(launch.protocol()))
         {
             launch.run(CHANNELS_MODULE, |context| {
                 execute::succeed(context, predecessor.chain);

@@ -29,7 +29,7 @@ pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
             return Ok(());
         }
         // From protocol 4 on, an issuer can replace its key. Pseudonyms do not depend on it.
-        if context.protocol() < 4 || known.attributes != issuer.attributes {
+        if !context.is_active(Rule::KeyReplacement) || known.attributes != issuer.attributes {
             return Err(Error::AlreadyExists.into());
         }
     }
@@ -105,7 +105,7 @@ pub(super) fn certify(
             (now..=now.saturating_add(1)).contains(&new.week),
             "a credential is for this week or the next",
         )?;
-        let is_plain = new.signature.is_empty() && context.protocol() >= 4;
+        let is_plain = new.signature.is_empty() && context.is_active(Rule::PlainCertificates);
         let fits = new.values.len() == issuer.attributes.len()
             && new.values.iter().all(|value| is_text(value, MAX_TEXT));
         require(

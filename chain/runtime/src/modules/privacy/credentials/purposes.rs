@@ -150,7 +150,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         return Err(Error::WrongCredential.into());
     }
     // Pseudonyms depend on the chain's id, so a holder would get a second one on a successor.
-    if context.protocol() >= 4
+    if context.is_active(Rule::Predecessors)
         && let Some(all) = context.get(&wmall_ledger::PREDECESSORS, &())
     {
         let generation = all.len() as u64;
